@@ -282,6 +282,10 @@ impl Replica {
     }
 }
 
+const fn position_of(request: &ReadRequest) -> Position {
+    Position { leader_epoch: request.epoch, offset: request.from, last_epoch: request.last_epoch }
+}
+
 impl Inner {
     fn read_for_follower(
         &mut self,
@@ -301,6 +305,7 @@ impl Inner {
             hit!(unknown_follower);
             return Err(ReadError { code: ErrorCode::NotLeaderOrFollower });
         }
+        self.check_divergence(request)?;
         let (log_start, local_start, end) = (self.log_start(), self.log.start(), self.log.end());
         let mut read = Read {
             high_watermark: self.high_watermark(),
@@ -357,6 +362,15 @@ impl Inner {
         Ok(read)
     }
 
+    /// Refuses to truncate a follower that may have the only intact copy, from which this replica is about to be replaced.
+    fn check_divergence(&mut self, request: &ReadRequest) -> Result<(), ReadError> {
+        let diverges = position_of(request).divergence(&Written::of(&self.log)).is_some();
+        if diverges && self.damaged_before(request.from).is_some() {
+            return Err(ReadError { code: ErrorCode::CorruptMessage });
+        }
+        Ok(())
+    }
+
     /// Whether a follower is throttled. In-sync replicas never are, nor those that were requested to become in sync, because
     /// the high watermark waits for them.
     fn is_throttled(&self, index: PartitionIndex, follower: BrokerId) -> bool {
@@ -394,8 +408,7 @@ impl Inner {
 
     /// Where the log of a follower differs from this one. The file of leader epochs is compared with the log first.
     fn diverges_from(&mut self, request: &ReadRequest) -> Option<(LeaderEpoch, EndOffset)> {
-        let position =
-            Position { leader_epoch: request.epoch, offset: request.from, last_epoch: request.last_epoch };
+        let position = position_of(request);
         let found = position.divergence(&Written::of(&self.log))?;
         let truth = self.log.end_of_epoch(position.last_epoch?).map(|_| Written::of(&self.log));
         let found = truth.map_or(Some(found), |truth| position.divergence(&truth))?;

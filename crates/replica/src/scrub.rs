@@ -1,6 +1,6 @@
 //! The scrubber's steps through one partition. The lock is held only between reads.
 
-use crate::{Job, Replica};
+use crate::{Inner, Job, Replica};
 use base::{EndOffset, Instant, Span, planted};
 use seglog::SegmentScrub;
 use seglog::disk::{DiskError, DiskErrorKind};
@@ -106,9 +106,13 @@ impl Replica {
 
     /// Keeps readers from the damage that a read from this offset on has met (B41). Checks one segment, and waits for the disk.
     pub fn quarantine_at(&self, offset: EndOffset) {
-        if self.inner().log.is_flawed_at(offset) || planted!(B41) {
+        let mut inner = self.inner();
+        let before = inner.damaged_before(offset).filter(|last| !inner.log.is_flawed_at(*last));
+        let offset = before.unwrap_or(offset);
+        if inner.log.is_flawed_at(offset) || planted!(B41) {
             return;
         }
+        drop(inner);
         let mut cursor = ScrubCursor::at(offset);
         while !self.scrub(&mut cursor, u64::MAX).is_last && cursor.segment.is_some() {}
     }
@@ -126,5 +130,13 @@ impl Replica {
     #[must_use]
     pub fn has_flaws(&self) -> bool {
         self.inner().log.has_flaws()
+    }
+}
+
+impl Inner {
+    /// The last offset before `from`, if its batch cannot be read.
+    pub(crate) fn damaged_before(&mut self, from: EndOffset) -> Option<EndOffset> {
+        let last = EndOffset(from.min(self.log.end()).0.saturating_sub(1));
+        matches!(self.log.header_at(last), Err(seglog::ReadError::Damaged(_))).then_some(last)
     }
 }

@@ -176,8 +176,33 @@ fn corruption_past_the_flush_point_is_logged_or_quarantined() {
 }
 
 #[test]
+fn no_follower_truncates_its_copy_of_a_batch_whose_leader_epoch_is_corrupt_on_the_leader() {
+    // Above the leader's epoch, and negative.
+    for bit in [13 * 8, 12 * 8 + 7] {
+        let mut site = Site::start(&["ottla.durability=replicated ottla.scrub.bytes.per.second=0"; 3]);
+        site.create("t", &[1], "min.insync.replicas=1");
+        site.fill(3, 1_000).take_down(1);
+        site.bring_up(1);
+        site.reassign(&[1, 2]);
+        site.run(3_000);
+        site.fill(1, 1_000).take_down(2);
+        site.kill(1, 100);
+        flip(&site, 3, bit);
+        site.bring_up(2);
+        site.bring_up(1);
+        site.run(20_000);
+        assert!(findings(&site).contains("t-0 is damaged"), "{:#?}", site.log);
+        assert_eq!(site.replica(2).end.0, 4);
+    }
+}
+
+#[test]
 fn without_their_rules_corrupt_headers_would_be_trusted() {
     assert_caught(Bug::B43, a_new_replica_gets_the_intact_copy_of_a_batch_with_a_corrupt_leader_epoch);
+    assert_caught(
+        Bug::B43,
+        no_follower_truncates_its_copy_of_a_batch_whose_leader_epoch_is_corrupt_on_the_leader,
+    );
     assert_caught(Bug::B44, a_consumer_finds_a_corrupt_header_among_the_last_batches);
 }
 

@@ -6,6 +6,19 @@ use base::{EndOffset, LeaderEpoch, hit};
 use wire::record::BatchHeader;
 
 impl Log {
+    /// Notes that a leader with this epoch begins to write here.
+    pub fn begin_epoch(&mut self, epoch: LeaderEpoch) {
+        self.epochs.assign(epoch, self.end);
+        if self.flush.last_epoch > Some(epoch) && self.end > self.start {
+            // Recovery has no witness for the epoch of an unflushed last batch, but no earlier leader had this one.
+            let last = EndOffset(self.end.0 - 1);
+            let recorded = std::mem::replace(&mut self.flush.last_epoch, self.epochs.epoch_of(last));
+            if !self.stored_header(last.0).ok().flatten().is_some_and(|it| self.has_corrupt_epoch(&it)) {
+                self.flush.last_epoch = recorded;
+            }
+        }
+    }
+
     /// The end of a leader epoch (KIP-101). If the result contradicts the log, the epochs are read from the log again.
     ///
     /// # Errors

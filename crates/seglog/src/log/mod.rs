@@ -71,7 +71,7 @@ use crate::names::PartitionName;
 use crate::producer::ProducerStates;
 use crate::scan::{LocatedBatch, ScanError};
 use crate::segment::Segment;
-use base::{EndOffset, LeaderEpoch, Now, TopicId, hit, planted};
+use base::{EndOffset, Now, TopicId, hit, planted};
 use checkpoint::CheckpointState;
 use closed::Closed;
 use compaction::CompactState;
@@ -203,11 +203,6 @@ impl Log {
     #[must_use]
     pub const fn active_base(&self) -> EndOffset {
         EndOffset(self.active.base)
-    }
-
-    /// Notes that a leader with this epoch begins to write here.
-    pub fn begin_epoch(&mut self, epoch: LeaderEpoch) {
-        self.epochs.assign(epoch, self.end);
     }
 
     /// Forgets an epoch in which nothing was written: a follower's epochs are those of its records, and an empty one at

@@ -19,7 +19,7 @@ mod untimed;
 use super::*;
 use crate::dir::Track;
 use crate::disk::{Disk, HandleCache, MemDisk, OpenMode};
-use base::{Instant, PartitionIndex, Span, Timestamp, Uuid};
+use base::{Instant, LeaderEpoch, PartitionIndex, Span, Timestamp, Uuid};
 use wire::record::{
     BatchBuilder, BatchHeader, BatchMeta, CheckedBatches, Compression, RecordFields, parse_batches,
 };
