@@ -185,11 +185,12 @@ fn no_follower_truncates_its_copy_of_a_batch_whose_leader_epoch_is_corrupt_on_th
         site.bring_up(1);
         site.reassign(&[1, 2]);
         site.run(3_000);
-        site.fill(1, 1_000).take_down(2);
+        site.fill(1, 1_000).kill(2, 100);
+        site.run(200);
         site.kill(1, 100);
         flip(&site, 3, bit);
-        site.bring_up(2);
         site.bring_up(1);
+        site.bring_up(2);
         site.run(20_000);
         assert!(findings(&site).contains("t-0 is damaged"), "{:#?}", site.log);
         assert_eq!(site.replica(2).end.0, 4);
