@@ -272,6 +272,7 @@ bugs! {
     T42 Node "Delete a pin because the listing lacks its object.",
     T43 Node "Purge a tier without reading its pointers.",
     T44 Node "Delete an orphan below the log start although no earlier writer accounts for it.",
+    T45 Node "Purge a deleted topic after a cold start without a confirmation.",
 }
 
 #[cfg(feature = "sim")]

@@ -2,7 +2,7 @@
 //! loopback addresses. It also tiers to a directory beside its partitions. A setting of the user replaces each, also if it is empty.
 
 use broker::loggers::NODE;
-use cluster::config::{NodeConfig, Overrides, REMOTE_URL_KEY};
+use cluster::config::{NodeConfig, Overrides, REMOTE_URL_KEY, SUSPEND_ON_START_KEY};
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write as _};
 use std::net::IpAddr;
@@ -30,7 +30,7 @@ pub fn cluster_defaults(directory: &Path, given: &Overrides, is_local: bool) -> 
         defaults.insert(TARGETS.to_owned(), format!("{host}:{port}"));
     }
     if !given.contains_key(REMOTE_URL_KEY) {
-        defaults.extend(store_in(directory).map(|url| (REMOTE_URL_KEY.to_owned(), url)));
+        defaults.extend(store_in(directory).map(|url| store_defaults(url, given)).unwrap_or_default());
     }
     Ok(defaults)
 }
@@ -61,12 +61,19 @@ pub(crate) fn add_defaults(settings: &mut Overrides, config: &mut NodeConfig) {
     }
     if !settings.contains_key(REMOTE_URL_KEY) {
         config.remote.url = store_in(Path::new(&config.log.dir));
-        settings.extend(config.remote.url.clone().map(|url| (REMOTE_URL_KEY.to_owned(), url)));
+        settings
+            .extend(config.remote.url.clone().map(|url| store_defaults(url, settings)).unwrap_or_default());
     }
     // An empty value only switches the default off, so the key is described as on any other node.
     settings.retain(|key, value| {
         !(value.is_empty() && [KEY_FILE, TARGETS, REMOTE_URL_KEY].contains(&key.as_str()))
     });
+}
+
+/// A snapshot of the data directory includes its store, so a start need not suspend purges.
+fn store_defaults(url: String, given: &Overrides) -> Overrides {
+    let all = [(REMOTE_URL_KEY, url), (SUSPEND_ON_START_KEY, "false".to_owned())].into_iter();
+    all.filter(|(key, _)| !given.contains_key(*key)).map(|(key, value)| (key.to_owned(), value)).collect()
 }
 
 /// The URL of the store in a directory. `None` if its path cannot be part of one.

@@ -9,6 +9,8 @@ use cluster::tier::ObjectName;
 
 /// The random bits of a name between the leader epoch and the fingerprint.
 const TAG_BITS: u64 = 0xffff << 32;
+/// The tag of a writer of an earlier release, whose names share none.
+const NO_TAG: u64 = 1;
 
 /// A writer that has a term.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -29,11 +31,15 @@ impl Author {
         Self { term: name.term, tag: name.random & TAG_BITS }
     }
 
+    pub(crate) const fn untagged(term: u64) -> Self {
+        Self { term, tag: NO_TAG }
+    }
+
     pub(crate) const fn name(self, sequence: u64, random: u64) -> ObjectName {
         ObjectName { term: self.term, sequence, random: (random & !TAG_BITS) | self.tag }
     }
 
     pub(crate) fn has_written(self, name: ObjectName) -> bool {
-        name.term == self.term && (name.random & TAG_BITS == self.tag || planted!(T39))
+        name.term == self.term && ([name.random & TAG_BITS, NO_TAG].contains(&self.tag) || planted!(T39))
     }
 }

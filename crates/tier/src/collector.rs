@@ -10,6 +10,7 @@ use crate::failure::Failure;
 use crate::line::Line;
 use crate::manifest::{Entry, Manifest};
 use crate::names::{Place, parse_data_path, parse_manifest_path, parse_object_path};
+use crate::predecessors::CommittedWriters;
 use crate::request::{Answer, Task};
 use crate::situation::{Facts, Situation};
 use crate::suspects::Suspects;
@@ -64,6 +65,8 @@ pub(crate) struct Collector {
     pub(crate) highest_foreign: Option<ObjectName>,
     /// The lowest term of a data object in the last complete listing, until the writer takes it.
     pub(crate) oldest_term: Option<u64>,
+    /// Those that the last sweep has found in the manifest and its pages, until the writer takes them.
+    pub(crate) writers: CommittedWriters,
     garbage: VecDeque<(Instant, Garbage)>,
     sweep: Option<Sweep>,
     /// `None` if the next sweep is due at once.
@@ -184,6 +187,7 @@ impl Collector {
         sweep.rest.retain(|path, _| !queued.contains(path));
         self.orphans = Some(sweep.take_orphans(place));
         self.unlisted = sweep.take_listing_fault();
+        self.writers = sweep.writers;
         let is_own = |name| author.is_some_and(|author| author.has_written(name));
         self.has_all_orphans = sweep.rest.keys().filter_map(|path| parse_data_path(path)).all(is_own);
         for path in sweep.rest.into_keys() {

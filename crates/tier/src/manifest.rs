@@ -1,7 +1,6 @@
 //! A manifest lists the data objects of a partition: the newest ones itself, and the others in pages.
 
-use crate::author::Author;
-use crate::predecessors::Predecessors;
+use crate::predecessors::{CommittedWriters, Predecessors};
 use base::{EndOffset, LeaderEpoch, Timestamp};
 use bytes::Bytes;
 use cluster::config::is_transient_key;
@@ -182,12 +181,13 @@ impl Manifest {
         self.units().map(|unit| unit.bytes).sum()
     }
 
-    /// Its predecessors, and its own writer.
-    pub(crate) fn writers(&self) -> Predecessors {
-        let Some(ManifestName { name, .. }) = self.name else { return Predecessors::default() };
-        let mut all = self.predecessors.clone().unwrap_or(Predecessors::after(name));
-        all.add(Author::of(name), self.tail.end);
-        all
+    /// Adds its own writer, and those of its entries and pages.
+    pub(crate) fn with_own_writers(&self, mut predecessors: Predecessors) -> Predecessors {
+        let mut own = CommittedWriters::default();
+        self.units().for_each(|unit| own.add(unit.name, unit.end));
+        self.name.into_iter().for_each(|it| own.add(it.name, self.tail.end));
+        predecessors.add_committed(own);
+        predecessors
     }
 
     /// The point that commits it.

@@ -16,7 +16,7 @@ pub struct Pointer {
     pub end: EndOffset,
     /// The data objects that its round has uploaded.
     pub(crate) uploads: Vec<ObjectName>,
-    /// Its predecessors and its own writer, which a rebuild of it cannot derive.
+    /// Its predecessors and its own writer. A rebuild cannot derive all of them, and a manifest has none below `ottla.version` 14.
     pub(crate) writers: Option<Predecessors>,
 }
 

@@ -1,12 +1,12 @@
-//! What the earlier writers of a partition have uploaded from its log. Each manifest passes that on (ADR 0055).
+//! What the earlier writers of a partition have uploaded from its log. Each manifest and its pointer pass that on (ADR 0055).
 //!
 //! An orphan below the log start has no records left to compare. Only this tells an expired one from an upload that restored
 //! disks have lost, however late a listing shows it (T44).
 
 use crate::author::Author;
 use base::{EndOffset, planted};
-use cluster::fields;
-use cluster::tier::ObjectName;
+use cluster::tier::{Field, ObjectName, Reader, Writer};
+use std::collections::BTreeMap;
 
 /// So many writers stay although the store lists none of their objects, since an upload can land late.
 const RECENT: usize = 8;
@@ -14,25 +14,50 @@ const RECENT: usize = 8;
 /// The writers whose objects may still be in the store.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Predecessors {
-    /// The objects below this name precede the record, and count as known.
-    floor: ObjectName,
     /// Each writer, with the offset up to which the log has had its records. The oldest comes first.
     ends: Vec<(Author, EndOffset)>,
 }
 
-fields!(Predecessors { floor, ends });
+/// The writers of committed objects by term, each with the end of its last one.
+#[derive(Debug, Default)]
+pub(crate) struct CommittedWriters(BTreeMap<u64, (Author, EndOffset)>);
 
-impl Predecessors {
-    /// Begins the record after a manifest that has none.
-    pub(crate) const fn after(floor: ObjectName) -> Self {
-        Self { floor, ends: Vec::new() }
+impl CommittedWriters {
+    /// A term has one committed writer, so names with different tags have none.
+    pub(crate) fn add(&mut self, name: ObjectName, end: EndOffset) {
+        let (author, known) = self.0.entry(name.term).or_insert((Author::of(name), end));
+        if !author.has_written(name) {
+            *author = Author::untagged(name.term);
+        }
+        *known = end.max(*known);
+    }
+}
+
+/// The format begins with a name below which earlier releases delete every expired orphan. It is ignored, and written as zero.
+impl Field for Predecessors {
+    fn put(&self, w: &mut Writer) {
+        ObjectName::default().put(w);
+        self.ends.put(w);
     }
 
+    fn get(r: &mut Reader) -> Option<Self> {
+        <(ObjectName, _)>::get(r).map(|(_, ends)| Self { ends })
+    }
+}
+
+impl Predecessors {
     pub(crate) fn add(&mut self, author: Author, end: EndOffset) {
         match self.ends.iter_mut().find(|(known, _)| *known == author) {
             Some((_, known)) => *known = end.max(*known),
-            None => self.ends.push((author, end)),
+            None => {
+                let at = self.ends.partition_point(|(known, _)| known.term <= author.term);
+                self.ends.insert(at, (author, end));
+            }
         }
+    }
+
+    pub(crate) fn add_committed(&mut self, writers: CommittedWriters) {
+        writers.0.into_values().for_each(|(author, end)| self.add(author, end));
     }
 
     /// Forgets the writers that have no objects left. One that a listing has omitted is then rescued, not deleted.
@@ -52,9 +77,9 @@ impl Predecessors {
     }
 
     fn end_of(&self, name: ObjectName) -> Option<EndOffset> {
-        if name < self.floor || planted!(T44) {
+        if planted!(T44) {
             return Some(EndOffset(i64::MAX));
         }
-        self.ends.iter().find(|(author, _)| author.has_written(name)).map(|(_, end)| *end)
+        self.ends.iter().filter(|(author, _)| author.has_written(name)).map(|(_, end)| *end).max()
     }
 }

@@ -6,6 +6,7 @@ use crate::failure::{Failure, FailureKind};
 use crate::fingerprint::Fingerprint;
 use crate::manifest::{Entry, Manifest, after};
 use crate::names::{Place, parse_data_path, parse_pin_path};
+use crate::predecessors::CommittedWriters;
 use crate::request::{Answer, Task};
 use base::{EndOffset, Instant, planted};
 use cluster::tier::{ManifestName, ObjectName};
@@ -66,6 +67,8 @@ pub(crate) struct Sweep {
     pub(crate) manifest: Arc<Manifest>,
     /// What the manifest does not reach, as far as its pages have been read.
     pub(crate) rest: BTreeMap<String, u64>,
+    /// Those of the objects that the manifest reaches, or that its pages have listed.
+    pub(crate) writers: CommittedWriters,
     /// The lowest term of a listed data object.
     pub(crate) oldest_term: Option<u64>,
     /// Data objects that are missing or have another size, by offset.
@@ -93,6 +96,7 @@ impl Sweep {
             rest: BTreeMap::new(),
             lost: Vec::new(),
             lost_manifest: None,
+            writers: CommittedWriters::default(),
             oldest_term: None,
             lacks_pointer: false,
             pinned: Vec::new(),
@@ -215,6 +219,7 @@ impl Sweep {
     }
 
     fn reach(&mut self, place: Place, entries: &[Entry]) {
+        entries.iter().for_each(|entry| self.writers.add(entry.name, entry.end));
         for entry in after(entries, self.manifest.start) {
             let is_oldest = *self.oldest.get_or_insert(*entry) == *entry;
             let is_flagged = self.rest.remove(&place.flag(entry.name)).is_some();

@@ -482,7 +482,7 @@ impl Tiers {
         assembly.finish(place.tier, self.unverified.unwrap_or_default())?;
         let Assembly { content, transactions, mut damage, notes, doubts, .. } = assembly;
         let found_end = [history.start, manifest.tail.end, inventory.orphans_end, EndOffset(content.end)];
-        let lost = objects.lost_after(found_end.into_iter().max().unwrap_or_default()).await?;
+        let lost = objects.lost_after(&manifest, found_end.into_iter().max().unwrap_or_default()).await?;
         damage.extend(named(lost.as_slice()));
         let (start, end) = (manifest.start.0, manifest.tail.end.0.max(manifest.start.0));
         let folder = place.folder();

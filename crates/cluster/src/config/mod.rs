@@ -59,7 +59,7 @@ pub use mirror::{
 pub use node::log::{JOURNAL_LEVEL, STORAGE_LEVEL};
 pub use node::remote_log::{
     INSTANCE_CREDENTIALS_KEY, PURGE_SUSPENDED_KEY, READ_BACK_KEY, REMOTE_SCRUB_INTERVAL_KEY,
-    REMOTE_SCRUB_RATE_KEY, REMOTE_URL_KEY, RemoteConfig, STORE_VARIABLES,
+    REMOTE_SCRUB_RATE_KEY, REMOTE_URL_KEY, RemoteConfig, STORE_VARIABLES, SUSPEND_ON_START_KEY,
 };
 pub use node::{
     ClientCertificates, ClientTlsConfig, Connector, ConsoleMode, ControllerConfig, DelegationConfig,
@@ -88,7 +88,9 @@ pub use tiering::{
     Limit, TIERING_KEY, TierUpkeep, Tiering, is_tiering_key, is_tiering_requested, is_transient_key,
     manifest_settings,
 };
-pub(crate) use tiering::{check_disabling, check_tier_compaction, check_tiering, is_purge_suspended};
+pub(crate) use tiering::{
+    check_disabling, check_tier_compaction, check_tiering, is_purge_suspended, suspends_purges_on_start,
+};
 pub use topic::{Cleanup, Compression, Durability, TimestampType, TopicConfig};
 
 use alloc::format;

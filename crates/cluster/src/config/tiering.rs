@@ -5,7 +5,7 @@ use super::key::{ConfigError, items};
 use super::layers::{Layers, Overrides, Source};
 use super::node::remote_log::{
     COPY_RATE, FETCH_RATE, FREE_PERCENT, LIST_OFFSETS_TIMEOUT, PURGE_SUSPENDED_KEY, READ_BACK_KEY,
-    REMOTE_SCRUB_INTERVAL_KEY, REMOTE_SCRUB_RATE_KEY, SWEEP_INTERVAL, UPLOAD_INTERVAL,
+    REMOTE_SCRUB_INTERVAL_KEY, REMOTE_SCRUB_RATE_KEY, SUSPEND_ON_START_KEY, SWEEP_INTERVAL, UPLOAD_INTERVAL,
 };
 use super::throttle::{FOLLOWER_THROTTLED_KEY, LEADER_THROTTLED_KEY};
 use alloc::format;
@@ -132,6 +132,10 @@ impl TierUpkeep {
             is_purge_suspended: is_purge_suspended(layers),
         }
     }
+}
+
+pub(crate) fn suspends_purges_on_start(layers: &Layers<'_>) -> bool {
+    Getter { layers }.flag(SUSPEND_ON_START_KEY)
 }
 
 pub(crate) fn is_purge_suspended(layers: &Layers<'_>) -> bool {

@@ -5,7 +5,9 @@
 //! `broker.session.timeout.ms`. A new controller starts a new session for every broker.
 
 use super::partitions::{self, SurvivingData};
-use super::{OTTLA_VERSION, Outcome, Refusal, Reply, VolatileState, demotion, moves, next_broker_epoch};
+use super::{
+    OTTLA_VERSION, Outcome, Refusal, Reply, VolatileState, demotion, moves, next_broker_epoch, tiers,
+};
 use crate::config::{MIRROR_HISTORY_LEVEL, RegisteredSettings, ResourceKind, is_marked_for_removal};
 use crate::image::Image;
 use crate::load::Load;
@@ -107,6 +109,7 @@ pub(super) fn register(
             ),
         )));
     }
+    let suspension = tiers::of_registration(image, soft);
     soft.sessions.remove(&id);
     soft.serves_since.remove(&id);
     soft.unverified.remove(&id);
@@ -116,6 +119,7 @@ pub(super) fn register(
     records.push(Record::RegisterBroker(registration));
     records.extend(demotion::forget_diagnosis(image, id));
     partitions::broker_restarted(image, soft, id, surviving_data, records);
+    records.extend(suspension);
     Reply::Registered { epoch }
 }
 

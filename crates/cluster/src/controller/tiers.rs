@@ -5,7 +5,7 @@ use super::{Outcome, Refusal, VolatileState, lifecycle};
 use crate::config::{
     Cut, EPOCH_MARGIN, MIRROR_LINK_KEY, Mirroring, Overrides, PURGE_SUSPENDED_KEY, REMOTE_URL_KEY,
     ResourceKind, TIERING_KEY, TopicConfig, check_disabling, check_tier_compaction, check_tiering,
-    is_purge_suspended, is_tiering_requested,
+    is_purge_suspended, is_tiering_requested, suspends_purges_on_start,
 };
 use crate::image::{Delta, Image, OTTLA_VERSION, SCHEMAS_TOPIC, Topic, is_internal};
 use crate::partition::PartitionState;
@@ -193,14 +193,24 @@ pub fn distrust_tiers(image: &Image) -> Vec<Record> {
         }
     }
     if image.tiers.iter().any(|tier| !matches!(tier.phase, Phase::Active | Phase::Purged)) {
-        let resource = Resource { kind: ResourceKind::Broker, name: "".into() };
-        records.push(Record::Config {
-            resource,
-            key: PURGE_SUSPENDED_KEY.into(),
-            value: Some("true".into()),
-        });
+        records.push(suspend_purges());
     }
     records
+}
+
+/// What the registration of a broker adds. While no broker serves, nothing shows that the disks are not from a snapshot, and that
+/// a deleted topic was not restored after it (T45).
+pub(super) fn of_registration(image: &Image, soft: &VolatileState) -> Option<Record> {
+    let is_restorable = |tier: &Tier| tier.awaits_purge() && !tier.is_disabled;
+    let is_wanted =
+        || image.with_layers(soft.node.unwrap_or(BrokerId(-1)), &soft.fixed, suspends_purges_on_start);
+    (soft.serves_since.is_empty() && image.tiers.iter().any(is_restorable) && is_wanted() && !planted!(T45))
+        .then(suspend_purges)
+}
+
+fn suspend_purges() -> Record {
+    let resource = Resource { kind: ResourceKind::Broker, name: "".into() };
+    Record::Config { resource, key: PURGE_SUSPENDED_KEY.into(), value: Some("true".into()) }
 }
 
 /// Decides each proposal after those before it. One that is outdated or repeated changes nothing.

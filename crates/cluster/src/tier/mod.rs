@@ -168,6 +168,14 @@ impl TierPoint {
     }
 }
 
+impl Tier {
+    /// Whether it is retired, and its purge has not begun.
+    #[must_use]
+    pub const fn awaits_purge(&self) -> bool {
+        matches!(self.phase, Phase::Retired(_) | Phase::Scheduled(_))
+    }
+}
+
 impl Tiers {
     /// All tiers.
     pub fn iter(&self) -> impl Iterator<Item = &Tier> {

@@ -24,7 +24,7 @@ pub(super) struct Change {
     pub(super) replacements: Vec<Entry>,
     pub(super) tail: Tail,
     pub(super) cleaned_to: EndOffset,
-    pub(super) predecessors: Option<Predecessors>,
+    pub(super) predecessors: Predecessors,
 }
 
 #[derive(Debug)]
@@ -109,10 +109,10 @@ pub(super) fn compose(
         pages: full,
         entries,
         tail: from(tail, start),
-        predecessors,
+        predecessors: situation.records_predecessors.then(|| predecessors.clone()),
     });
     writes.push_back([Task::WriteManifest(name, manifest.clone()), Task::ReadManifest(name)]);
-    let writers = manifest.predecessors.is_some().then(|| manifest.writers());
+    let writers = Some(manifest.with_own_writers(predecessors));
     let pointer = Pointer { manifest: name, end: manifest.tail.end, uploads, writers };
     writes.push_back([Task::WritePointer(pointer), Task::CheckPointer(name)]);
     Composed { manifest, writes, garbage }

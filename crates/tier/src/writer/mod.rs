@@ -63,8 +63,6 @@ pub(crate) struct Writer {
     highest_term: u64,
     /// The pointer, while the committed manifest that it names is taken over.
     own_pointer: Option<Box<Pointer>>,
-    /// The writers of the uncommitted objects, while an unverified tier is taken over.
-    unverified: Vec<Author>,
     term: Option<u64>,
     sequence: u64,
     /// The committed manifest, or the one that is being adopted.
@@ -106,7 +104,6 @@ impl Writer {
             token: TierPoint::token(epoch, seed),
             highest_term: 0,
             own_pointer: None,
-            unverified: Vec::new(),
             term: None,
             sequence: 0,
             manifest: Arc::default(),

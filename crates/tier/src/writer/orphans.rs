@@ -160,6 +160,7 @@ impl Orphans {
     ) {
         let now = situation.now.mono;
         let start = situation.point.map_or(manifest.start, |point| point.start.max(manifest.start));
+        self.predecessors.add_committed(std::mem::take(&mut collector.writers));
         collector.oldest_term.take().into_iter().for_each(|term| self.predecessors.forget_before(term));
         self.begin_pass(manifest.tail.end.max(start), collector, now);
         while self.line.is_free(now) {

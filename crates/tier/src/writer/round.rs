@@ -396,7 +396,7 @@ impl Writer {
             replacements: entries(false),
             tail: round.tail().clone(),
             cleaned_to: round.cleaned_to.unwrap_or(self.manifest.cleaned_to),
-            predecessors: situation.records_predecessors.then(|| self.orphans.predecessors.clone()),
+            predecessors: self.orphans.predecessors.clone(),
         };
         let has_moved = change.start > self.manifest.start;
         let needed = |page: &Entry| {

@@ -7,7 +7,6 @@ use super::pins::Pins;
 use super::probe::Listing;
 use super::rebuild::Rebuilder;
 use crate::action::{Action, Inspection, Outbox};
-use crate::author::Author;
 use crate::failure::{Failure, FailureKind};
 use crate::lineage::next_timeline;
 use crate::manifest::Manifest;
@@ -88,11 +87,6 @@ impl Writer {
                 };
                 let later = listed.iter().copied().filter(is_later).max();
                 let has_later = later.is_some();
-                // A recovery loses the tokens, and the leader that adopts a manifest has no log to compare.
-                let newest_manifest = listed.iter().max().map(|it| it.name);
-                let uncommitted =
-                    data.iter().filter(|name| point.is_unverified && Some(**name) > newest_manifest);
-                self.unverified = uncommitted.copied().map(Author::of).collect();
                 self.orphans.pins = Pins::plan(data.clone(), later, point);
                 self.may_be_stale = has_later || point.is_unverified || self.highest_term > point.term;
                 // A manifest that is lost is not needed once its records are deleted, unless the store has a later one.
@@ -143,10 +137,8 @@ impl Writer {
 
     fn continue_with(&mut self, manifest: Arc<Manifest>) -> Takeover {
         let pointer = self.own_pointer.take().filter(|it| Some(it.manifest) == manifest.name);
-        self.orphans.predecessors = pointer.and_then(|it| it.writers).unwrap_or_else(|| manifest.writers());
-        for author in std::mem::take(&mut self.unverified) {
-            self.orphans.predecessors.add(author, EndOffset(i64::MAX));
-        }
+        let recorded = pointer.and_then(|it| it.writers).or_else(|| manifest.predecessors.clone());
+        self.orphans.predecessors = manifest.with_own_writers(recorded.unwrap_or_default());
         self.manifest = manifest;
         self.line.succeed();
         Takeover::Complete

@@ -11,6 +11,7 @@ mod markers;
 mod orphans;
 mod pointers;
 mod predecessors;
+mod purges;
 mod reads;
 mod retained;
 mod retention;
@@ -40,7 +41,7 @@ const FILE: &str = "ottla.remote.storage.url=file:///tier log.retention.check.in
 const TIERED: &str = "remote.storage.enable=true";
 /// They then leave the disk.
 pub(super) const REMOTE: &str = "remote.storage.enable=true local.retention.ms=200";
-/// Below the second, only pins protect an orphan whose offsets are deleted.
+/// Below the second, only the pointer has the earlier writers.
 const LEVELS: [i16; 2] = [PREDECESSORS_LEVEL - 1, PREDECESSORS_LEVEL];
 
 #[rustfmt::skip] // one row per setting
@@ -65,6 +66,7 @@ const CASES: &[Case] = &[
     case("ottla.remote.scrub.interval.ms", "1000", |t| scrubbing::finds_corruption(t, false)),
     case("ottla.remote.sweep.interval.ms", "1000", finds_a_loss_soon),
     case("ottla.remote.purge.suspended", "true", keeps_deleted_objects),
+    case("ottla.remote.purge.suspend.on.cold.start", "false", purges::goes_on_after_a_cold_start),
 ];
 
 #[test]

@@ -269,20 +269,47 @@ fn an_orphan_stays_while_its_check_fails_or_its_replacement_is_corrupt() {
     }
 }
 
-#[test]
-fn an_orphan_that_no_import_would_take_for_a_lost_object_is_rescued() {
+/// Returns the last intact copy of a corrupt object.
+fn with_copy_of_lost_object() -> (Site, Files) {
     let mut site = tiered(1, &[1], REMOTE);
     let lost = site.stream(20).data_objects().remove(0);
     // A newer object with its records, as from an interrupted compaction.
     let orphan = lost.replace("-3000000001-", "-3000000002-");
     let content = site.store.objects.0[&lost].clone();
     site.store.corrupt(&lost);
-    site.store.objects.0.insert(orphan, content.clone());
+    let copy = site.uploaded_by(|site| drop(site.store.objects.0.insert(orphan, content)));
+    (site, copy)
+}
+
+/// Leaves node 1 down. Its leader has pinned that copy and deleted its offsets, and could not rescue it. The copy's writer is
+/// known, so only the pin protects it.
+pub(super) fn with_pinned_copy() -> (Site, Files) {
+    let (mut site, copy) = with_copy_of_lost_object();
+    site.store.fails = Some(|operation| matches!(operation, Operation::Copy(..)));
+    site.restart(1);
+    site.run(30_000);
+    site.trim(15);
+    site.kill(1, 100);
+    site.store.fails = None;
+    (site, copy)
+}
+
+#[test]
+fn an_orphan_that_no_import_would_take_for_a_lost_object_is_rescued() {
+    let (mut site, copy) = with_copy_of_lost_object();
     site.restart(1);
     site.run(30_000);
     site.trim(15);
     site.run(70_000);
-    assert_eq!(Vec::from_iter(site.files(false).into_values()), [content]);
+    assert_eq!(site.files(false), copy);
+}
+
+#[test]
+fn the_next_leader_rescues_a_pinned_copy() {
+    let (mut site, copy) = with_pinned_copy();
+    site.bring_up(1);
+    site.run(70_000);
+    assert_eq!(site.files(false), copy);
 }
 
 #[test]
@@ -523,5 +550,5 @@ fn without_their_rules_orphans_would_be_lost_or_adopted() {
     assert_caught(Bug::T30, a_rescued_orphan_does_not_replace_a_lost_object);
     assert_caught(Bug::T33, an_orphan_that_arrives_after_the_takeover_does_not_replace_a_lost_object);
     assert_caught(Bug::T34, an_orphan_of_restored_disks_does_not_replace_a_lost_object);
-    assert_caught(Bug::T35, a_late_orphan_is_pinned_before_its_rescue);
+    assert_caught(Bug::T35, the_next_leader_rescues_a_pinned_copy);
 }

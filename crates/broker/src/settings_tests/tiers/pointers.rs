@@ -1,7 +1,6 @@
 //! A partition's pointer, and the lookups that make up for a listing that omits objects.
 
-use super::orphans::{Files, is_among, is_data_read};
-use super::retention::spares_a_restored_topic;
+use super::orphans::{Files, is_among, is_data_read, with_pinned_copy};
 use super::{LEVELS, REMOTE, Site, tiered, tiered_at};
 use base::plant::{Bug, assert_caught};
 use cluster::tier::ManifestName;
@@ -85,10 +84,13 @@ fn with_pinned_commit(level: i16) -> (Site, Files) {
     (site, later)
 }
 
+fn with_pins() -> impl Iterator<Item = (Site, Files)> {
+    LEVELS.into_iter().map(with_pinned_commit).chain([with_pinned_copy()])
+}
+
 #[test]
 fn an_unlisted_pin_protects_its_object() {
-    for level in LEVELS {
-        let (mut site, later) = with_pinned_commit(level);
+    for (mut site, later) in with_pins() {
         site.store.unlisted = site.paths(|path| path.ends_with(".pinned"));
         assert_eq!(site.store.unlisted.len(), later.len());
         site.bring_up(1);
@@ -99,8 +101,7 @@ fn an_unlisted_pin_protects_its_object() {
 
 #[test]
 fn an_unlisted_object_keeps_its_pin() {
-    for level in LEVELS {
-        let (mut site, later) = with_pinned_commit(level);
+    for (mut site, later) in with_pins() {
         site.store.unlisted = site.paths(|path| is_among(path, &later));
         site.bring_up(1);
         site.run(70_000);
@@ -108,23 +109,6 @@ fn an_unlisted_object_keeps_its_pin() {
         site.run(70_000);
         assert!(site.files(false) == later, "{:#?}", site.log);
     }
-}
-
-#[test]
-fn a_restored_topic_is_not_purged_if_its_later_objects_are_unlisted() {
-    spares_a_restored_topic(|site| {
-        site.store.unlisted = site.paths(|path| path.contains("/0000000002-"));
-        assert!(!site.store.unlisted.is_empty());
-    });
-}
-
-#[test]
-fn a_corrupt_pointer_stops_a_purge() {
-    spares_a_restored_topic(|site| {
-        site.store.unlisted = site.paths(|path| path.contains("/0000000002-"));
-        let path = site.pointer();
-        site.store.corrupt(&path);
-    });
 }
 
 #[test]
@@ -199,5 +183,4 @@ fn without_their_rules_a_faulty_listing_would_lose_records() {
     assert_caught(Bug::T40, a_lost_commit_is_rescued_however_long_listings_omit_it);
     assert_caught(Bug::T41, an_unlisted_pin_protects_its_object);
     assert_caught(Bug::T42, an_unlisted_object_keeps_its_pin);
-    assert_caught(Bug::T43, a_restored_topic_is_not_purged_if_its_later_objects_are_unlisted);
 }

@@ -7,8 +7,8 @@ use base::plant::{Bug, assert_caught};
 use tier::is_mutable;
 
 /// Leaves node 1 down, with a disk that has so many records. The store hides what `work` has written since, and those objects are returned.
-fn restored_after(records: usize, keeps_manifest: bool, work: fn(&mut Site)) -> (Site, Files) {
-    let mut site = tiered(1, &[1], REMOTE);
+fn restored_after(level: i16, records: usize, keeps_manifest: bool, work: fn(&mut Site)) -> (Site, Files) {
+    let mut site = tiered_at(level, 1, &[1], REMOTE);
     let snapshot = site.stream(records).disk(1).crash_clone(&mut base::Rng::new(0), 100);
     let earlier = site.store.objects.0.clone();
     let later = site.uploaded_by(work);
@@ -27,9 +27,10 @@ fn a_lost_commit_is_rescued_whenever_it_appears() {
         site.restart(1);
         site.stream(5).stream(5).run(5_000);
     };
-    for (records, keeps_manifest) in [(10, true), (10, false), (0, true)] {
+    let at = |level| [(level, 10, true), (level, 10, false), (level, 0, true)];
+    for (level, records, keeps_manifest) in LEVELS.into_iter().flat_map(at) {
         for (work, restarts) in [one_commit, later_term].into_iter().flat_map(|it| [(it, 0), (it, 2)]) {
-            let (mut site, later) = restored_after(records, keeps_manifest, work);
+            let (mut site, later) = restored_after(level, records, keeps_manifest, work);
             site.bring_up(1);
             site.stream(30).run(40_000);
             site.trim(25);
@@ -41,35 +42,41 @@ fn a_lost_commit_is_rescued_whenever_it_appears() {
             site.run(5_000);
             site.store.unlisted.clear();
             site.run(200_000);
-            assert!(site.files(false) == later, "{records}, {keeps_manifest}, {restarts}: {:#?}", site.log);
+            assert!(
+                site.files(false) == later,
+                "{level}, {records}, {keeps_manifest}, {restarts}: {:#?}",
+                site.log
+            );
             site.has_exactly(25..30 + restarts + i64::try_from(records).unwrap());
         }
     }
 }
 
 #[test]
-fn the_evidence_outlives_a_lost_manifest() {
-    for start in [25, 40] {
-        let (mut site, later) = restored_after(10, true, |site| site.stream(1).run(0));
+fn a_lost_commit_is_rescued_after_the_loss_of_a_manifest_and_its_pointer() {
+    let at = |level| [(level, 25, false), (level, 40, false), (level, 25, true), (level, 40, true)];
+    for (level, start, loses_pointer) in LEVELS.into_iter().flat_map(at) {
+        let (mut site, later) = restored_after(level, 10, true, |site| site.stream(1).run(0));
         site.bring_up(1);
         site.stream(30).trim(start);
         site.run(5_000);
         site.kill(1, 100);
         let hidden = site.store.unlisted.clone();
         site.store.objects.0.retain(|path, _| !path.contains("/manifests/") || hidden.contains(path));
+        loses_pointer.then(|| site.lose_pointer());
         site.bring_up(1);
         site.stream(1).run(40_000);
         site.restart(1);
         site.store.unlisted.clear();
         site.run(200_000);
-        assert!(site.files(false) == later, "{start}: {:#?}", site.log);
+        assert!(site.files(false) == later, "{level}, {start}, {loses_pointer}: {:#?}", site.log);
         site.has_exactly(start..41);
     }
 }
 
 #[test]
 fn a_deletion_before_the_first_commit_keeps_the_evidence() {
-    let (mut site, later) = restored_after(10, true, |site| site.stream(1).run(0));
+    let (mut site, later) = restored_after(LEVELS[1], 10, true, |site| site.stream(1).run(0));
     site.store.fails = Some(|it| matches!(it, tier::Operation::Put(..)));
     site.bring_up(1);
     site.run(2_000);
@@ -119,6 +126,25 @@ fn expired_objects_of_many_leaders_are_deleted_and_their_writers_forgotten() {
     let writers =
         |manifest: &tier::Manifest| format!("{:?}", manifest.predecessors).matches("Author").count();
     assert_eq!((writers(&before), writers(&site.stream(1).newest_manifest())), (21, 8));
+}
+
+#[test]
+fn the_committed_objects_account_for_their_writers_without_a_pointer() {
+    for batches in [1, 30] {
+        let mut site = tiered_at(LEVELS[0], 1, &[1], REMOTE);
+        for _ in 0..3 {
+            site.stream(batches).restart(1);
+        }
+        site.stream(1).kill(1, 100);
+        site.lose_pointer();
+        site.bring_up(1);
+        site.store.fails = Some(|it| matches!(it, tier::Operation::Delete(_)));
+        site.stream(1).trim(3 * i64::try_from(batches).unwrap());
+        site.stream(1).restart(1);
+        site.store.fails = None;
+        site.run(130_000);
+        assert_eq!((site.files(true).len(), site.files(false).len()), (3, 0), "{:#?}", site.log);
+    }
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! What is deleted from the store, and when.
 
-use super::{REMOTE, Site, TIERED, tiered};
+use super::{REMOTE, TIERED, tiered};
 use base::plant::{Bug, assert_caught};
 use cluster::config::ResourceKind;
 use tier::Operation;
@@ -107,29 +107,6 @@ fn a_deleted_topic_is_restored_with_its_tier_or_purged() {
 }
 
 #[test]
-fn disks_from_before_the_restore_of_a_topic_do_not_purge_it() {
-    spares_a_restored_topic(Site::lose_pointer);
-}
-
-pub(super) fn spares_a_restored_topic(change_store: fn(&mut Site)) {
-    let mut site = tiered(1, &[1], &format!("{REMOTE} file.delete.delay.ms=20000"));
-    site.stream(20).delete("t");
-    site.run(2_000);
-    let snapshot = site.disk(1).crash_clone(&mut base::Rng::new(0), 100);
-    let deleted = site.deleted().remove(0);
-    assert_eq!(site.restore(&deleted, 1), ErrorCode::None);
-    site.run(5_000);
-    let objects = site.stream(10).data_objects();
-    site.kill(1, 100);
-    site.replace_disk(1, snapshot);
-    change_store(&mut site);
-    site.bring_up(1);
-    site.run(200_000);
-    assert_eq!((site.data_objects(), site.image().tiers.iter().count()), (objects, 0));
-    assert!(site.findings(1).contains("has folders of no tier"));
-}
-
-#[test]
 fn disabling_moves_the_log_start_to_the_tier_end() {
     let mut site = tiered(1, &[1], &format!("{TIERED} remote.log.delete.on.disable=true"));
     let end = site.stream(40).usage(1).tier_end;
@@ -151,7 +128,6 @@ fn without_their_rules_too_much_or_too_little_would_be_deleted() {
     assert_caught(Bug::T6, a_new_leader_removes_what_the_former_one_has_not_committed);
     assert_caught(Bug::T7, a_deleted_topic_is_restored_with_its_tier_or_purged);
     assert_caught(Bug::T18, a_deleted_topic_is_restored_with_its_tier_or_purged);
-    assert_caught(Bug::T36, disks_from_before_the_restore_of_a_topic_do_not_purge_it);
 }
 
 #[test]

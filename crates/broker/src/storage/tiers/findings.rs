@@ -8,10 +8,12 @@ use crate::node::health::{Check, Finding};
 use base::{Instant, Now, Span};
 use cluster::Delta;
 use cluster::config::{PURGE_SUSPENDED_KEY, REMOTE_URL_KEY, ResourceKind, TIERING_KEY, is_tiering_requested};
+use cluster::tier::Tier;
 use replica::Hold;
+use std::borrow::Borrow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, PoisonError};
-use tier::{Failure, FailureKind};
+use tier::{Failure, FailureKind, tier_folder};
 
 /// A failure that ends sooner is no finding: an object may have been replaced while it was read.
 pub(super) const REPORTED_AFTER: Span = Span::from_secs(2);
@@ -47,7 +49,7 @@ fn topics_of(partitions: &BTreeSet<String>) -> String {
     listed(&Vec::from_iter(topics))
 }
 
-fn listed(names: &[&str]) -> String {
+fn listed(names: &[impl Borrow<str>]) -> String {
     format!(
         "{}{}",
         names[..names.len().min(NAMED_MAX)].join(", "),
@@ -277,6 +279,8 @@ impl Storage {
 
     fn of_cluster(&self) -> Vec<Finding> {
         let (untiered, unknown) = (&self.tiers.watch.untiered, self.tiers.purger.unknown_folders());
+        let is_kept = |tier: &&Tier| self.local.settings.tiers.is_purge_suspended && tier.awaits_purge();
+        let kept = Vec::from_iter(self.image.tiers.iter().filter(is_kept).map(|tier| tier_folder(tier.id)));
         let findings = [
             (!untiered.is_empty()).then(|| {
                 Finding::warning(
@@ -284,15 +288,15 @@ impl Storage {
                     format!("Set {REMOTE_URL_KEY} on all brokers and set the key again, or remove it"),
                 )
             }),
-            (self.local.settings.tiers.is_purge_suspended && self.has_retired_tiers()).then(|| {
+            (!kept.is_empty()).then(|| {
                 Finding::warning(
-                    "The objects of deleted tiers are kept, because a recovery may have lost the restore of a topic",
-                    format!("Once no topic is missing, run `ottla config set --brokers --delete {PURGE_SUSPENDED_KEY}`"),
+                    format!("Purges are suspended, because a recovery or a start from restored disks may have undone the restore of a topic. {} keeps the folders of deleted tiers: {}", self.folder(), listed(&kept)),
+                    format!("`ottla storage verify {}` shows their topics. Import those that are missing, and then run `ottla config set --brokers --delete {PURGE_SUSPENDED_KEY}`", self.folder()),
                 )
             }),
             (!unknown.is_empty()).then(|| {
                 Finding::warning(
-                    format!("{} has folders of no tier that the metadata know: {}", self.folder(), listed(&Vec::from_iter(unknown.iter().map(String::as_str)))),
+                    format!("{} has folders of no tier that the metadata know: {}", self.folder(), listed(unknown)),
                     format!("`ottla storage verify {}` shows their topics, unless they have only interrupted uploads. Import what is needed, and delete the folders", self.folder()),
                 )
             }),

@@ -361,8 +361,4 @@ impl Storage {
             self.tiers.requests.queue(Purpose::Catalog, Place::NONE, task);
         }
     }
-
-    fn has_retired_tiers(&self) -> bool {
-        self.image.tiers.iter().any(|tier| matches!(tier.phase, Phase::Retired(_) | Phase::Scheduled(_)))
-    }
 }

@@ -159,6 +159,17 @@ fn the_loss_of_the_last_commit_is_damage() {
     new.says(&format!("storage import {url}"), 1, loss);
     new.says(&format!("storage import {url} --accept-gaps"), 0, loss);
     assert_eq!(new.records("t").len(), 3);
+
+    let pointer = earlier.into_keys().find(|file| file.ends_with("latest")).unwrap();
+    let is_doubted = |state: &str| {
+        let doubt = format!("latest is {state}, so later commits from offset 3 on may be lost");
+        site.says(&format!("storage verify {url}"), 4, &doubt);
+        new.says(&format!("storage import {url} --topic t --as u"), 1, &doubt);
+    };
+    site.edit(&pointer.display().to_string(), |bytes| bytes[20] ^= 1);
+    is_doubted("corrupt");
+    std::fs::remove_file(pointer).unwrap();
+    is_doubted("missing");
 }
 
 #[test]
