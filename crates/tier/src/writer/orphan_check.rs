@@ -176,7 +176,8 @@ impl Check {
             true => inherited.lacks(entry.end, epoch) || (is_deleted && is_stranger),
             false => is_deleted && (may_diverge || !is_known),
         };
-        let shares_epochs = situation.point.is_none_or(|point| !is_abandoned(entry.name, point.term));
+        let shares_epochs =
+            !is_stranger && situation.point.is_none_or(|point| !is_abandoned(entry.name, point.term));
         Break(if cut::discards(situation.cut, entry.end, Some(epoch)) {
             Verdict::Redundant
         } else if is_lost {

@@ -4,6 +4,7 @@ use super::manifests::is_manifest_put;
 use super::orphans::Files;
 use super::{LEVELS, REMOTE, Site, tiered, tiered_at};
 use base::plant::{Bug, assert_caught};
+use cluster::config::ResourceKind;
 use tier::is_mutable;
 
 /// Leaves node 1 down, with a disk that has so many records. The store hides what `work` has written since, and those objects are returned.
@@ -72,6 +73,22 @@ fn a_lost_commit_is_rescued_after_the_loss_of_a_manifest_and_its_pointer() {
         assert!(site.files(false) == later, "{level}, {start}, {loses_pointer}: {:#?}", site.log);
         site.has_exactly(start..41);
     }
+}
+
+#[test]
+fn compaction_does_not_account_for_a_lost_commit_whose_leader_epoch_is_used_again() {
+    let (mut site, later) = restored_after(LEVELS[1], 10, true, |site| {
+        site.restart(1);
+        site.stream(5).run(0);
+    });
+    site.bring_up(1);
+    site.set(ResourceKind::Topic, "t", "cleanup.policy=compact");
+    site.stream(30).run(60_000);
+    assert!(site.read_all().unwrap().len() < 10);
+    site.restart(1);
+    site.store.unlisted.clear();
+    site.run(200_000);
+    assert!(site.files(false) == later, "{:#?}", site.log);
 }
 
 #[test]
