@@ -273,6 +273,7 @@ bugs! {
     T43 Node "Purge a tier without reading its pointers.",
     T44 Node "Delete an orphan below the log start although no earlier writer accounts for it.",
     T45 Node "Purge a deleted topic after a cold start without a confirmation.",
+    T46 Node "Rebuild a manifest from the objects of a writer that the partition has never had.",
 }
 
 #[cfg(feature = "sim")]

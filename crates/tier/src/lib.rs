@@ -51,7 +51,7 @@ pub use checkpoint::Checkpoint;
 pub use compaction_step::{CompactionDone, CompactionStep};
 pub use digest::Digest;
 pub use failure::{Failure, FailureKind};
-pub use lineage::{is_abandoned, may_follow};
+pub use lineage::{is_abandoned, may_follow, reused_terms};
 pub use lookup::{Found, Lookup, block_times, retry_failed_reads};
 pub use manifest::{Description, Entry, Manifest, Tail};
 pub use memory::MemoryStore;

@@ -5,6 +5,7 @@
 
 use base::{LeaderEpoch, planted};
 use cluster::tier::ObjectName;
+use std::collections::BTreeSet;
 
 /// Names from this sequence number on have it.
 pub(crate) const LINKED_SEQUENCE: u64 = 3_000_000_000;
@@ -29,6 +30,12 @@ pub fn may_follow(name: ObjectName, previous: Option<LeaderEpoch>) -> bool {
 /// The first term of the timeline after that of `term`.
 pub(crate) const fn next_timeline(term: u64) -> u64 {
     (term / TERMS_PER_TIMELINE + 1).saturating_mul(TERMS_PER_TIMELINE)
+}
+
+/// The terms that restored metadata have given to a second writer. One writer uses no sequence number twice.
+pub fn reused_terms(names: impl IntoIterator<Item = ObjectName>) -> BTreeSet<u64> {
+    let mut seen = BTreeSet::new();
+    names.into_iter().filter(|name| !seen.insert((name.term, name.sequence))).map(|name| name.term).collect()
 }
 
 /// Whether an object is of an earlier timeline than `term`. No manifest of that term lists it.

@@ -69,6 +69,15 @@ fn doubt_about<'a>(objects: impl Iterator<Item = &'a Unlisted>) -> Option<Doubt>
     )))
 }
 
+/// The doubt about unlisted objects of a term that two writers have had. Their leader epochs can be equal too.
+fn doubt_about_writer<'a>(objects: impl Iterator<Item = &'a Entry>) -> Option<Doubt> {
+    let (first, end) = objects.map(|it| (it.first, it.end)).reduce(|all, last| (all.0, last.1))?;
+    Some(Doubt::inseparable(format!(
+        "objects with the offsets {first} to {}: no manifest lists them, and they may be from a commit that a restore of the brokers' disks has lost",
+        end.0 - 1
+    )))
+}
+
 /// A replica can contradict the tier even if it has no batch left to compare.
 fn doubt_about_end(manifest: &Manifest, local: &ReplicaFiles) -> Option<Doubt> {
     let &(latest, _) = manifest.tail.epochs.last()?;
@@ -93,6 +102,8 @@ impl Inventory {
     ) -> Outcome<Self> {
         let (entries, lost_pages) = objects.listed_by(manifest).await?;
         let (mut names, mark) = (objects.data_objects(&entries).await?, manifest.name.map(|own| own.name));
+        let listed = BTreeSet::from_iter(entries.iter().map(|entry| entry.name));
+        let reused = tier::reused_terms(names.union(&listed).copied());
         let (present, missing): (Vec<_>, Vec<_>) = entries
             .into_iter()
             .partition(|entry| names.remove(&entry.name) && !corrupt.contains(&entry.name));
@@ -154,6 +165,8 @@ impl Inventory {
             .doubts
             .extend(local.and_then(|local| doubt_about_end(manifest, local)).filter(|_| cut.is_none()));
         inventory.items.sort_by_key(Item::end);
+        let taken = inventory.items.iter().filter_map(Item::entry).filter(|it| !listed.contains(&it.name));
+        inventory.doubts.extend(doubt_about_writer(taken.filter(|it| reused.contains(&it.name.term))));
         Ok(inventory)
     }
 

@@ -63,7 +63,7 @@ impl Writer {
             ..*point
         };
         let facts = &Facts { leads_in: None, ..situation.facts.clone() };
-        lost.rebuilder.step(&point, &Situation { facts, ..*situation }, out);
+        lost.rebuilder.step((&point, &self.orphans.predecessors), &Situation { facts, ..*situation }, out);
         if let Some(rebuilt) = &lost.rebuilder.result {
             self.pages.entry(page.name).or_insert_with(|| Arc::new(rebuilt.entries.clone()));
             self.collector.wants_commit = true;

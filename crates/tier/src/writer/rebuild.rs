@@ -8,8 +8,9 @@ use crate::action::{Action, Asker, Inspection, Outbox};
 use crate::failure::Failure;
 use crate::fingerprint::COVERING_SEQUENCE;
 use crate::line::Line;
-use crate::lineage::{is_abandoned, may_follow};
+use crate::lineage::{is_abandoned, may_follow, reused_terms};
 use crate::manifest::{Entry, Manifest, Tail};
+use crate::predecessors::Predecessors;
 use crate::request::{Answer, Task};
 use crate::situation::{Facts, Situation};
 use crate::unlisted::{Replay, Replayed, cover};
@@ -33,7 +34,7 @@ pub enum Rebuild {
         /// That log start offset.
         start: EndOffset,
     },
-    /// The metadata may be older than the store, so nothing shows which objects are committed.
+    /// The metadata may be older than the store, or have given a term to two writers. So nothing shows which objects are committed.
     Refused,
 }
 
@@ -71,10 +72,22 @@ pub(super) struct Rebuilder {
 }
 
 impl Plan {
-    fn new(found: &BTreeMap<ObjectName, Entry>, point: &TierPoint) -> Self {
+    /// The objects of a commit that restored disks have lost can have the terms and leader epochs of committed ones (T46).
+    fn new(found: &BTreeMap<ObjectName, Entry>, point: &TierPoint, writers: &Predecessors) -> Self {
         let mark = point.manifest.map(|manifest| manifest.name);
         let current = found.values().filter(|it| !is_abandoned(it.name, point.term));
         let (earlier, later): (Vec<Entry>, Vec<Entry>) = current.partition(|it| Some(it.name) < mark);
+        let is_known = |entry: &Entry| writers.know_writer_of(entry.name) || planted!(T46);
+        let of_known = Self::of(earlier.iter().copied().filter(is_known).collect(), &later, point);
+        if of_known.is_complete {
+            return of_known;
+        }
+        let is_refused = !reused_terms(earlier.iter().map(|entry| entry.name)).is_empty();
+        Self { is_refused, ..Self::of(earlier, &later, point) }
+    }
+
+    /// Takes the objects before and after the mark.
+    fn of(earlier: Vec<Entry>, later: &[Entry], point: &TierPoint) -> Self {
         let (mut chain, mut holes) = (Vec::new(), Vec::new());
         let mut pieces = cover(earlier.iter().copied(), point.start..point.end);
         if pieces.iter().filter_map(|(_, entry)| Some(entry.as_ref()?.bytes)).sum::<u64>() == point.bytes {
@@ -92,7 +105,7 @@ impl Plan {
         for entry in deleted.into_iter().rev().map_while(|(_, entry)| entry) {
             bytes += if bytes < point.bytes { entry.bytes } else { 0 };
         }
-        let later = later.into_iter().filter(|entry| entry.end > point.end).max_by_key(|entry| entry.end);
+        let later = later.iter().copied().filter(|entry| entry.end > point.end).max_by_key(|entry| entry.end);
         let is_complete = holes.is_empty() && bytes == point.bytes;
         Self { start: point.start, chain, holes, is_complete, later, is_refused: false, log: None }
     }
@@ -170,7 +183,13 @@ impl Rebuilder {
         Self { page: Some(name), footers, ..Self::new() }
     }
 
-    pub(super) fn step(&mut self, point: &TierPoint, situation: &Situation<'_>, out: &mut Outbox<'_>) {
+    /// `writers` are those that the lost manifest or page is known to have had.
+    pub(super) fn step(
+        &mut self,
+        (point, writers): (&TierPoint, &Predecessors),
+        situation: &Situation<'_>,
+        out: &mut Outbox<'_>,
+    ) {
         let now = situation.now.mono;
         if !self.line.is_free(now) || self.result.is_some() {
             return;
@@ -185,7 +204,7 @@ impl Rebuilder {
         let task = match self.footers.next_task() {
             Some(task) => Some(task),
             None => {
-                let mut plan = self.plan.take().unwrap_or_else(|| self.plan(point));
+                let mut plan = self.plan.take().unwrap_or_else(|| self.plan(point, writers));
                 if plan.log.is_none() && situation.facts.leads_in.is_some() {
                     let end = self.plan.insert(plan).later.map_or(point.end, |later| later.end);
                     return out.start(&mut self.line, Action::Inspect(EndOffset(end.0 - 1)));
@@ -202,8 +221,8 @@ impl Rebuilder {
         }
     }
 
-    fn plan(&mut self, point: &TierPoint) -> Plan {
-        let (plan, name) = (Plan::new(&self.footers.found, point), |entry: &Entry| entry.name);
+    fn plan(&mut self, point: &TierPoint, writers: &Predecessors) -> Plan {
+        let (plan, name) = (Plan::new(&self.footers.found, point, writers), |entry: &Entry| entry.name);
         if !plan.chain.iter().take(self.replayed.len()).map(name).eq(self.replayed.iter().map(name)) {
             (self.replayed, self.tail) = Default::default();
         }
@@ -215,7 +234,7 @@ impl Rebuilder {
         let Some(answer) = self.answer.take() else { return };
         let replayed = if let Answer::Replayed(replayed) = answer { Some(*replayed) } else { None };
         if plan.later.take().is_some() {
-            plan.is_refused = !plan.log.as_ref().is_some_and(|log| {
+            plan.is_refused |= !plan.log.as_ref().is_some_and(|log| {
                 log.is_repaired
                     || replayed.map_or(log.batch.is_some(), |it| log.has(&it.last_batch, situation.facts))
             });
@@ -337,6 +356,7 @@ mod tests {
             let plan = Plan::new(
                 &[(name, entry)].into(),
                 &TierPoint { end, bytes, manifest, ..TierPoint::at(EndOffset::ZERO) },
+                &Predecessors::default(),
             );
             assert_eq!(plan.is_complete, is_complete);
             assert_eq!(plan.chain.first().map(|it| it.first), is_complete.then_some(EndOffset::ZERO));

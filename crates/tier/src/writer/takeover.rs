@@ -12,6 +12,7 @@ use crate::lineage::next_timeline;
 use crate::manifest::Manifest;
 use crate::names::{parse_data_path, parse_manifest_path, parse_object_path};
 use crate::pointer::Pointer;
+use crate::predecessors::Predecessors;
 use crate::request::{Answer, Task};
 use crate::situation::{Facts, Situation};
 use base::{EndOffset, Instant, Span, hit, planted};
@@ -59,7 +60,8 @@ impl Writer {
         if let Some(rebuilder) =
             self.rebuilder.as_mut().filter(|_| !is_complete && !self.may_be_stale && point.has_records())
         {
-            rebuilder.step(point, situation, out);
+            let writers = self.own_pointer.as_ref().and_then(|pointer| pointer.writers.as_ref());
+            rebuilder.step((point, writers.unwrap_or(&Predecessors::default())), situation, out);
         }
         let task = match &self.takeover {
             Takeover::Complete => return true,

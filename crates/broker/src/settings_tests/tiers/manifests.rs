@@ -219,7 +219,10 @@ fn metadata_from_a_snapshot_rebuild_nothing() {
         site.stream(10).restart(1);
         site.run(70_000);
         assert!(site.store.objects.0 == objects);
-        site.reports(1, if has_term { "newer than the metadata" } else { "may have later commits" });
+        site.reports(
+            1,
+            if has_term { "newer than the metadata" } else { "may have commits that the metadata have lost" },
+        );
     }
 }
 

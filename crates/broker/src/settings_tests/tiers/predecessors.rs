@@ -1,11 +1,12 @@
 //! Restored disks find a store in which neither the listing nor the pointer shows their lost commits.
 
 use super::manifests::is_manifest_put;
-use super::orphans::Files;
+use super::orphans::{Files, is_among};
 use super::{LEVELS, REMOTE, Site, tiered, tiered_at};
 use base::plant::{Bug, assert_caught};
 use cluster::config::ResourceKind;
 use tier::is_mutable;
+use wire::ErrorCode;
 
 /// Leaves node 1 down, with a disk that has so many records. The store hides what `work` has written since, and those objects are returned.
 fn restored_after(level: i16, records: usize, keeps_manifest: bool, work: fn(&mut Site)) -> (Site, Files) {
@@ -92,6 +93,43 @@ fn compaction_does_not_account_for_a_lost_commit_whose_leader_epoch_is_used_agai
 }
 
 #[test]
+fn a_rebuild_takes_no_object_of_a_lost_commit_whose_term_is_used_again() {
+    for has_pointer in [true, false] {
+        let (mut site, later) = restored_after(LEVELS[1], 10, true, |site| {
+            site.restart(1);
+            for _ in 0..5 {
+                assert_eq!(site.write_aged(0, b"old", Some(&[7; 230])), 0);
+                site.run(30);
+            }
+            site.run(2_000);
+        });
+        let hidden = std::mem::take(&mut site.store.unlisted);
+        let hidden = Files::from_iter(site.store.objects.0.extract_if(.., |path, _| hidden.contains(path)));
+        site.bring_up(1);
+        site.stream(5).stream(10).expire_locally();
+        let records = site.read_all();
+        site.kill(1, 100);
+        // With the highest tag, each is newer than the committed object with its sequence number.
+        for (mut path, content) in hidden.into_iter().filter(|(path, _)| is_among(path, &later)) {
+            let tag = path.rfind('-').unwrap() + 5;
+            path.replace_range(tag..tag + 4, "ffff");
+            site.store.objects.0.insert(path, content);
+        }
+        site.store.objects.0.retain(|path, _| !path.contains("/manifests/"));
+        (!has_pointer).then(|| site.lose_pointer());
+        site.bring_up(1);
+        site.run(100_000);
+        if has_pointer {
+            assert_eq!(site.read_all(), records);
+            assert!(site.files(false).values().eq(later.values()), "{:#?}", site.log);
+        } else {
+            assert_eq!(site.read_all(), Err(ErrorCode::KafkaStorageError));
+            site.reports(1, "It is not rebuilt");
+        }
+    }
+}
+
+#[test]
 fn a_deletion_before_the_first_commit_keeps_the_evidence() {
     let (mut site, later) = restored_after(LEVELS[1], 10, true, |site| site.stream(1).run(0));
     site.store.fails = Some(|it| matches!(it, tier::Operation::Put(..)));
@@ -174,6 +212,7 @@ fn a_manifest_has_predecessors_only_from_their_level_on() {
 }
 
 #[test]
-fn without_their_rule_a_late_orphan_would_count_as_expired() {
+fn without_their_rules_a_late_orphan_would_be_deleted_or_adopted() {
     assert_caught(Bug::T44, a_lost_commit_is_rescued_whenever_it_appears);
+    assert_caught(Bug::T46, a_rebuild_takes_no_object_of_a_lost_commit_whose_term_is_used_again);
 }

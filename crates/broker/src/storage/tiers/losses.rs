@@ -211,7 +211,8 @@ impl Storage {
                 )
             }
             Some(Rebuild::Refused) => (
-                ". It is not rebuilt, because the store may have later commits than the metadata".to_owned(),
+                ". It is not rebuilt, because the store may have commits that the metadata have lost"
+                    .to_owned(),
                 format!(
                     "First {}. Putting the manifest back before the import can make the leader delete the later objects",
                     self.replacing_topic(part)

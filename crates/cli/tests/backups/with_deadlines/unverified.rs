@@ -237,3 +237,26 @@ fn inherited_cleanup_settings_are_imported_unless_the_manifests_differ() {
     new.says(&import(&site, "mixed", ""), 0, "its manifests differ");
     assert!(!new.ok("config get --topic mixed").contains("5555000"));
 }
+
+#[test]
+fn an_object_of_a_second_writer_with_the_same_term_is_unverified() {
+    let site = Site::new();
+    let (old, new) = (start(&site, ""), site.start("new"));
+    old.write("t", 0..2, "first");
+    let lost = upload(&site, &old, 2);
+    old.write("t", 2..3, "second");
+    upload(&site, &old, 3);
+    let records = old.records("t");
+    old.stop();
+    // With the lowest tag, it looks like an object that the lost one has replaced.
+    let (mut other, tag) = (lost.clone(), lost.rfind('-').unwrap() + 1);
+    other.replace_range(tag + 4..tag + 8, "0000");
+    std::fs::rename(lost, other).unwrap();
+    new.says(
+        &import(&site, "u", "--accept-gaps"),
+        1,
+        "from a commit that a restore of the brokers' disks has lost",
+    );
+    new.ok(&import(&site, "u", "--include-unverified"));
+    new.continues("u", &records);
+}
