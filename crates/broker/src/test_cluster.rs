@@ -333,8 +333,8 @@ impl TestCluster {
             self.log
         );
         self.members[at].is_stopped |= fx.fatal.is_some();
-        for line in fx.log {
-            self.log.push(format!("{} node {}: {}", self.now.as_nanos() / 1_000_000, at + 1, line.text));
+        for text in fx.log.into_iter().map(|line| line.text).chain(fx.fatal) {
+            self.log.push(format!("{} node {}: {text}", self.now.as_nanos() / 1_000_000, at + 1));
         }
         for job in fx.jobs {
             let delay = if matches!(job, Job::Open(_)) { self.opening_time } else { HOP };

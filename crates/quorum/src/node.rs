@@ -1,5 +1,6 @@
 //! Wraps the `raft` crate: it takes inputs and returns one [`Output`], and works around known problems of the crate.
 
+mod losses;
 mod membership;
 mod slow_disks;
 mod snapshots;
@@ -122,7 +123,7 @@ impl Quorum {
     /// Handles a message from a peer. Malformed, misdirected and local-only messages are dropped.
     ///
     /// # Errors
-    /// When the message shows that this member's disk has lost what it had confirmed.
+    /// When the message shows that this member's disk has lost what it had confirmed, or the quorum what it had committed.
     pub fn step(&mut self, message: &[u8]) -> Result<(), QuorumError> {
         let Some(message) = message::decode(message) else {
             hit!(quorum_garbled_message);
@@ -133,6 +134,7 @@ impl Quorum {
             return Ok(());
         }
         self.check_not_lost(&message)?;
+        self.check_not_reverted(&message)?;
         if message.get_msg_type() == MessageType::MsgTimeoutNow && self.is_writing_snapshot() {
             hit!(quorum_candidate_without_snapshot);
             return Ok(());
@@ -152,21 +154,6 @@ impl Quorum {
         let ordered = message.entries.iter().zip(message.index..).all(follows);
         let sound = message.get_msg_type() != MessageType::MsgSnapshot || snapshots::is_sound(message);
         message.to == self.id.0 && message.from != 0 && message.term != 0 && ordered && sound
-    }
-
-    /// A leader never sends a commit index beyond what this member has confirmed.
-    fn check_not_lost(&self, message: &eraftpb::Message) -> Result<(), QuorumError> {
-        let last = self.last_index();
-        let is_heartbeat = message.get_msg_type() == MessageType::MsgHeartbeat && message.term >= self.term();
-        if is_heartbeat && message.commit > last {
-            return Err(QuorumError(format!(
-                "this member's log ends at {last}, but it had confirmed {} to the leader: its disk has lost data. \
-                 Remove it from the quorum if it votes, and let it join again with an empty directory. \
-                 Keep the old one: `ottla storage import` reads the partitions that have no other replica.",
-                message.commit
-            )));
-        }
-        Ok(())
     }
 
     /// The crate panics when it asks for votes between a snapshot's entry in the store and its being applied: until the

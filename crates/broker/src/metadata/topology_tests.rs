@@ -327,3 +327,30 @@ fn without_their_rules_nodes_would_connect_wrongly() {
         assert!(failed, "{bug:?}");
     }
 }
+
+#[test]
+fn a_controller_from_a_snapshot_does_not_split_the_metadata() {
+    for (restarts, reaction) in [
+        (0, "node 2: the controller has another entry"),
+        (3, "node 1: this controller's metadata end at entry"),
+    ] {
+        let mut cluster = TestCluster::of_files(&[controller(), broker()]);
+        cluster.all_serve();
+        cluster.run(5_000);
+        let snapshot = cluster.disk(1).crash_clone(&mut base::Rng::new(0), 100);
+        create(&mut cluster, 2, &[2]);
+        for _ in 0..restarts {
+            cluster.kill(1, 100);
+            cluster.start(1);
+            cluster.run(5_000);
+        }
+        cluster.run(1_000);
+        cluster.kill(1, 100);
+        cluster.replace_disk(1, snapshot);
+        cluster.tolerates_fatal = true;
+        cluster.start(1);
+        cluster.run(20_000);
+        assert!(has_logged(&cluster, reaction), "{:#?}", cluster.log);
+        assert_eq!(cluster.log.iter().filter(|line| line.contains("--metadata-from")).count(), 1);
+    }
+}
