@@ -37,8 +37,8 @@ pub(super) struct BrokerLifecycle {
     incarnation: Uuid,
     phase: Phase,
     next_heartbeat: Instant,
-    /// The controller at the time of the last heartbeat.
-    heartbeat_sent_to: Option<BrokerId>,
+    /// The term of the last controller that was sent a heartbeat.
+    heartbeat_term: u64,
     /// A heartbeat has no reply yet.
     awaits_heartbeat_reply: bool,
     /// The controlled shutdown.
@@ -74,7 +74,7 @@ impl BrokerLifecycle {
             incarnation: rng.uuid(),
             phase: Phase::Starting(Instant::ZERO),
             next_heartbeat: Instant::ZERO,
-            heartbeat_sent_to: None,
+            heartbeat_term: 0,
             awaits_heartbeat_reply: false,
             shutdown: Shutdown::No,
             was_registered: false,
@@ -227,14 +227,14 @@ impl Metadata {
         let is_opening = matches!(self.lifecycle.phase, Phase::Registered(_)) && self.handover.is_opening();
         let replayed = if is_opening { 0 } else { self.committed.index };
         let caught_up = i64::try_from(replayed).is_ok_and(|index| index >= epoch);
-        // A new controller that knows of no serving broker takes the next registration for a cold start.
-        let controller =
-            self.controller.is_active().then_some(self.node.config.node_id).or(self.controller_node());
-        let is_new = controller.is_some() && controller != self.lifecycle.heartbeat_sent_to;
+        // A new controller may hold back a registration until it has heard from a serving broker (ADR 0056).
+        let is_new = self.quorum.leader().is_some() && self.quorum.term() != self.lifecycle.heartbeat_term;
         if now.mono < self.lifecycle.next_heartbeat && !(is_fenced && caught_up) && !is_new {
             return fx.wake(self.lifecycle.next_heartbeat);
         }
-        self.lifecycle.heartbeat_sent_to = controller;
+        if is_new {
+            self.lifecycle.heartbeat_term = self.quorum.term();
+        }
         self.lifecycle.awaits_heartbeat_reply = true;
         self.lifecycle.next_heartbeat = now.mono + self.node.config.controller.broker_heartbeat_interval;
         let heartbeat = Heartbeat {

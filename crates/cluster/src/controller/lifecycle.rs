@@ -74,6 +74,7 @@ pub struct HeartbeatReply {
 pub(super) fn register(
     image: &Image,
     soft: &mut VolatileState,
+    now: Now,
     broker: StartedBroker,
     records: &mut Vec<Record>,
 ) -> Reply {
@@ -109,7 +110,10 @@ pub(super) fn register(
             ),
         )));
     }
-    let suspension = tiers::of_registration(image, soft);
+    let suspension = match tiers::of_registration(image, soft, (id, now.mono)) {
+        Ok(suspension) => suspension,
+        Err(refusal) => return Reply::Done(Err(refusal)),
+    };
     soft.sessions.remove(&id);
     soft.serves_since.remove(&id);
     soft.unverified.remove(&id);

@@ -381,7 +381,7 @@ impl Machine for Controller {
             Command::AllocateProducerIds { broker } => {
                 brokers::allocate_producer_ids(image, broker, &mut records)
             }
-            Command::RegisterBroker(broker) => lifecycle::register(image, soft, broker, &mut records),
+            Command::RegisterBroker(broker) => lifecycle::register(image, soft, now, broker, &mut records),
             Command::Heartbeat(heartbeat) => lifecycle::heartbeat(image, soft, now, heartbeat, &mut records),
             Command::FenceBroker { id } => lifecycle::fence(image, soft, id, &mut records),
             Command::ExpireSessions => {

@@ -17,7 +17,7 @@ use crate::tier::{
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
-use base::{BrokerId, LeaderEpoch, PartitionIndex, Rng, TopicId, planted};
+use base::{BrokerId, Instant, LeaderEpoch, PartitionIndex, Rng, TopicId, planted};
 use wire::ErrorCode;
 use wire::record::crc32c;
 
@@ -200,12 +200,28 @@ pub fn distrust_tiers(image: &Image) -> Vec<Record> {
 
 /// What the registration of a broker adds. While no broker serves, nothing shows that the disks are not from a snapshot, and that
 /// a deleted topic was not restored after it (T45).
-pub(super) fn of_registration(image: &Image, soft: &VolatileState) -> Option<Record> {
+///
+/// # Errors
+/// While a broker that has kept running may not have reached this controller yet.
+pub(super) fn of_registration(
+    image: &Image,
+    soft: &mut VolatileState,
+    (broker, now): (BrokerId, Instant),
+) -> Outcome<Option<Record>> {
     let is_restorable = |tier: &Tier| tier.awaits_purge() && !tier.is_disabled;
-    let is_wanted =
-        || image.with_layers(soft.node.unwrap_or(BrokerId(-1)), &soft.fixed, suspends_purges_on_start);
-    (soft.serves_since.is_empty() && image.tiers.iter().any(is_restorable) && is_wanted() && !planted!(T45))
-        .then(suspend_purges)
+    if !soft.serves_since.is_empty() || !image.tiers.iter().any(is_restorable) || planted!(T45) {
+        return Ok(None);
+    }
+    if !image.with_layers(soft.node.unwrap_or(BrokerId(-1)), &soft.fixed, suspends_purges_on_start) {
+        return Ok(None);
+    }
+    let others = image.brokers().filter(|other| other.id != broker && !other.fenced);
+    let since = others.map(|other| *soft.sessions.entry(other.id).or_insert(now)).max();
+    if since.is_some_and(|since| now.since(since) * 3 < soft.session_timeout) {
+        let message = "The controller waits for the heartbeats of the other brokers.";
+        return Err(Refusal::new(ErrorCode::NotController, message));
+    }
+    Ok(Some(suspend_purges()))
 }
 
 fn suspend_purges() -> Record {

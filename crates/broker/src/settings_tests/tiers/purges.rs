@@ -7,9 +7,7 @@ use wire::ErrorCode;
 
 const SUSPENDED: &str = "Purges are suspended";
 
-/// One node, or three voters.
-fn restorable(nodes: usize) -> Site {
-    let mut site = if nodes == 1 { Site::start(&[FILE]) } else { Site::of_voters(FILE) };
+fn restorable(mut site: Site) -> Site {
     assert_eq!(site.create("t", &[1], &format!("{REMOTE} file.delete.delay.ms=120000")), 0);
     site.run(500);
     site.stream(20).delete("t");
@@ -17,9 +15,9 @@ fn restorable(nodes: usize) -> Site {
     site
 }
 
-/// Leaves all nodes down, with disks from before the topic was restored and got so many more records.
+/// Leaves one node or three voters down, with disks from before the topic was restored and got so many more records.
 fn before_restore(nodes: usize, records: usize) -> Site {
-    let mut site = restorable(nodes);
+    let mut site = restorable(if nodes == 1 { Site::start(&[FILE]) } else { Site::of_voters(FILE) });
     let snapshots =
         Vec::from_iter((1..=nodes).map(|id| site.disk(id).crash_clone(&mut base::Rng::new(0), 100)));
     let deleted = site.deleted().remove(0);
@@ -65,7 +63,7 @@ fn a_cold_start_suspends_a_purge_whatever_the_store_shows() {
 
 #[test]
 fn a_confirmed_purge_goes_on() {
-    let mut site = restorable(1);
+    let mut site = restorable(Site::start(&[FILE]));
     site.restart(1);
     site.run(200_000);
     site.reports(1, SUSPENDED);
@@ -76,8 +74,10 @@ fn a_confirmed_purge_goes_on() {
 
 #[test]
 fn a_rolling_restart_suspends_nothing() {
-    for pause in [500, 15_000] {
-        let mut site = restorable(3);
+    for (has_voters, pause) in
+        [(true, 0), (true, 100), (true, 500), (true, 15_000), (false, 0), (false, 15_000)]
+    {
+        let mut site = restorable(if has_voters { Site::of_voters(FILE) } else { Site::start(&[FILE; 3]) });
         for id in 1..=3 {
             site.kill(id, 100);
             site.run(pause);
