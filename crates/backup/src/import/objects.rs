@@ -65,27 +65,13 @@ impl Objects<'_> {
         ask(self.store, &self.request(task)).await
     }
 
-    /// The loss in words, if the pointer names a missing manifest that ends after this offset, or is lost itself.
-    pub(super) async fn lost_after(&self, newest: &Manifest, end: EndOffset) -> Outcome<Option<String>> {
-        let mut found = self.ask(Task::ReadPointer).await?;
-        // Only the manifests of earlier levels and of rescues may have none.
-        let is_expected = newest.predecessors.is_some();
-        if found.is_err() && is_expected && newest.name.is_some_and(|it| it.generation == 1) {
-            // The first one follows its manifest.
-            tokio::time::sleep(POLL_EVERY).await;
-            found = self.ask(Task::ReadPointer).await?;
-        }
-        let pointer = match found {
-            Ok(Answer::Pointer(pointer)) if pointer.end > end => pointer,
-            Err(failure) if is_expected || failure.kind == FailureKind::Damaged => {
-                return Ok(self.newest_manifest().await?.map(|_| {
-                    format!(
-                        "in {self}, {failure}, so later commits from offset {end} on may be lost. A running leader writes it again"
-                    )
-                }));
-            }
-            Ok(_) | Err(_) => return Ok(None),
-        };
+    async fn pointer(&self) -> Outcome<Option<Pointer>> {
+        Ok(Answer::pointer(self.ask(Task::ReadPointer).await?).ok().flatten())
+    }
+
+    /// The loss in words, if the pointer names a missing manifest that ends after this offset.
+    pub(super) async fn lost_after(&self, end: EndOffset) -> Outcome<Option<String>> {
+        let Some(pointer) = self.pointer().await?.filter(|it| it.end > end) else { return Ok(None) };
         // A running cluster may have replaced it, and a purge removes the manifests first.
         let is_lost = self.newest_manifest().await?.is_some_and(|newest| newest < pointer.manifest);
         Ok(is_lost.then(|| {
@@ -94,11 +80,27 @@ impl Objects<'_> {
         }))
     }
 
+    /// The loss of the pointer in words. A first manifest precedes it, and one without predecessors may never have had one.
+    pub(super) async fn lost_pointer(
+        &self,
+        newest: &Manifest,
+        is_cataloged: bool,
+    ) -> Outcome<Option<String>> {
+        let Err(failure) = self.ask(Task::ReadPointer).await? else { return Ok(None) };
+        let follows_commit = is_cataloged || newest.name.is_some_and(|it| it.generation > 1);
+        let is_lost =
+            failure.kind == FailureKind::Damaged || (follows_commit && newest.predecessors.is_some());
+        Ok(is_lost.then(|| {
+            format!(
+                "in {self}, {failure}, so later commits from offset {} on may be lost. A running leader writes it again",
+                newest.tail.end
+            )
+        }))
+    }
+
     /// The pointer's manifest, if that exists.
     pub(super) async fn pointed_manifest(&self) -> Outcome<Option<ManifestName>> {
-        let Ok(Answer::Pointer(Pointer { manifest, .. })) = self.ask(Task::ReadPointer).await? else {
-            return Ok(None);
-        };
+        let Some(Pointer { manifest, .. }) = self.pointer().await? else { return Ok(None) };
         let found = self.sizes(Task::Measure(vec![self.place.manifest(manifest)])).await?;
         Ok(Some(manifest).filter(|_| !found.is_empty()))
     }

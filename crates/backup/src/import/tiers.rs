@@ -341,7 +341,9 @@ impl Tiers {
             let Some(name) = newest else { break };
             match self.ask(place, Task::ReadManifest(name)).await? {
                 Ok(Answer::Manifest(manifest)) if selection.has_topic(&manifest.description.topic) => {
+                    let lost_pointer = self.objects(place).lost_pointer(&manifest, is_expected).await?;
                     report = self.scan(place, manifest, progress).await?;
+                    report.damage.extend(lost_pointer);
                 }
                 Ok(_) => {}
                 Err(failure) => report.damage.push(format!("in {self}, {failure}")),
@@ -482,7 +484,7 @@ impl Tiers {
         assembly.finish(place.tier, self.unverified.unwrap_or_default())?;
         let Assembly { content, transactions, mut damage, notes, doubts, .. } = assembly;
         let found_end = [history.start, manifest.tail.end, inventory.orphans_end, EndOffset(content.end)];
-        let lost = objects.lost_after(&manifest, found_end.into_iter().max().unwrap_or_default()).await?;
+        let lost = objects.lost_after(found_end.into_iter().max().unwrap_or_default()).await?;
         damage.extend(named(lost.as_slice()));
         let (start, end) = (manifest.start.0, manifest.tail.end.0.max(manifest.start.0));
         let folder = place.folder();

@@ -243,7 +243,7 @@ pub(super) fn alter(
         let Some(tier) = image.tiers.get(change.tier).copied() else { continue };
         let decided = match change.partition {
             Some(partition) => of_leader(&image, &tier, (broker, partition), change.action),
-            None if is_suspended => None,
+            None if is_suspended && matches!(change.action, TierAction::Purge(_)) => None,
             None => purge_step(&image, tier, change.action).map(|record| alloc::vec![Record::Tier(record)]),
         };
         for record in decided.unwrap_or_default() {

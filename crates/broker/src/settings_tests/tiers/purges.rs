@@ -62,9 +62,12 @@ fn a_cold_start_suspends_a_purge_whatever_the_store_shows() {
 }
 
 #[test]
-fn a_confirmed_purge_goes_on() {
+fn overdue_purges_go_on_once_they_are_confirmed() {
     let mut site = restorable(Site::start(&[FILE]));
     site.restart(1);
+    assert_eq!(site.create("t", &[1], &format!("{REMOTE} file.delete.delay.ms=60000")), 0);
+    site.run(500);
+    site.stream(5).delete("t");
     site.run(200_000);
     site.reports(1, SUSPENDED);
     site.confirm_purges();

@@ -23,7 +23,7 @@ use base::{EndOffset, Instant, LeaderEpoch, Now, PartitionIndex, Rng, Span};
 use cluster::Delta;
 use cluster::config::{Cut, Cuts, ResourceKind};
 use cluster::controller::Command;
-use cluster::tier::{CheckAge, Coverage, Phase, TierChange, TierId};
+use cluster::tier::{CheckAge, Coverage, Phase, TierAction, TierChange, TierId};
 use disk_watch::DiskWatch;
 use findings::{REPORTED_AFTER, Watch};
 use flags::Flags;
@@ -348,9 +348,9 @@ impl Storage {
         if let Some((place, task)) = request {
             self.tiers.requests.queue(Purpose::Purger, place, task);
         }
-        if !self.local.settings.tiers.is_purge_suspended {
-            proposals.into_iter().for_each(|change| self.tiers.propose(change));
-        }
+        let is_suspended = self.local.settings.tiers.is_purge_suspended;
+        proposals.retain(|change| !is_suspended || !matches!(change.action, TierAction::Purge(_)));
+        proposals.into_iter().for_each(|change| self.tiers.propose(change));
     }
 
     fn step_catalog(&mut self, now: Instant) {
