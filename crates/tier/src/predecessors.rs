@@ -83,3 +83,31 @@ impl Predecessors {
         self.ends.iter().filter(|(author, _)| author.has_written(name)).map(|(_, end)| *end).max()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const fn name(term: u64, tag: u64) -> ObjectName {
+        ObjectName { term, sequence: 1, random: tag << 32 }
+    }
+
+    #[test]
+    fn objects_without_a_common_tag_count_by_their_term() {
+        let (mut committed, mut all) = (CommittedWriters::default(), Predecessors::default());
+        (1..1_000).for_each(|tag| committed.add(name(1, tag), EndOffset(10)));
+        committed.add(name(2, 7), EndOffset(20));
+        all.add_committed(committed);
+        assert_eq!(all.ends.len(), 2);
+        let known = [(1, 5_000, 10), (1, 5_000, 11), (2, 7, 20), (2, 8, 20)]
+            .map(|(term, tag, end)| all.account_for(name(term, tag), EndOffset(end)));
+        assert_eq!(known, [true, false, true, false]);
+    }
+
+    #[test]
+    fn the_stored_floor_accounts_for_nothing() {
+        let stored = (name(9, 0), vec![(Author::of(name(9, 7)), EndOffset(20))]).encoded();
+        let all = Predecessors::decoded(stored).unwrap();
+        assert_eq!([name(9, 7), name(8, 7)].map(|it| all.account_for(it, EndOffset(1))), [true, false]);
+    }
+}

@@ -1,4 +1,4 @@
-//! Imports of the objects that a leader has rescued.
+//! Objects that restored disks may have lost: those that a leader has rescued, and those of a suspended purge.
 
 use super::salvage::{import, start, upload};
 use super::tiers::{FAST, described, only_partition};
@@ -90,4 +90,24 @@ fn an_import_takes_an_orphan_in_place_of_a_corrupt_object() {
     let new = site.start("new");
     new.says(&import(&site, "t", ""), 0, "is corrupt, so 1 objects are taken from a listing");
     assert_eq!(new.records("t"), records);
+}
+
+#[test]
+fn a_restart_suspends_a_purge_unless_the_store_is_in_the_data_directory() {
+    for is_outside in [false, true] {
+        let site = Site::new();
+        std::fs::create_dir(site.path("store")).unwrap();
+        let url = format!("--set ottla.remote.storage.url=file://{}", site.path("store").display());
+        let options = [FAST, &url];
+        let options = &options[..=usize::from(is_outside)];
+        let node = site.start_with("data", options);
+        node.ok("topic create t -p 1 -c remote.storage.enable=true -c file.delete.delay.ms=3600000");
+        node.write("t", 0..1, "x");
+        eventually(|| described(&node), |tier| tier["end_offset"] == 1);
+        node.ok("topic delete t");
+        node.stop();
+        let node = site.start_with("data", options);
+        let settings = node.ok("config get --brokers");
+        assert_eq!(settings.contains("ottla.remote.purge.suspended"), is_outside, "{settings}");
+    }
 }
