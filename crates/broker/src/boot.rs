@@ -169,6 +169,7 @@ impl fmt::Display for BootError {
                 f,
                 "the data directory belongs to cluster {found}, and the settings name {wanted}: change or remove CLUSTER_ID (ottla.cluster.id), or use another directory"
             ),
+            Self::Metadata(StoreError::Split(reason)) => f.write_str(reason),
             Self::Metadata(error) => write!(
                 f,
                 "the metadata cannot be read: {error}. `ottla storage verify DIR` names the damaged file and the remedy"

@@ -229,6 +229,33 @@ fn one_of_three_nodes_serves_all_records_again_and_the_former_voters_stay_out() 
 }
 
 #[test]
+fn a_controller_from_a_snapshot_stays_down_until_it_gets_the_metadata_of_a_broker() {
+    let mut cluster = Cluster::new(&["controller", "broker"]);
+    cluster.signal("-TERM", &[1]);
+    cluster.shell("cp -a 1 snapshot");
+    cluster.start_all(&[1]);
+    for number in 0..20 {
+        cluster.says(&format!("topic create later-{number} -p 1"), 0, "");
+    }
+    cluster.produce("later-19", 1, 0..10);
+    cluster.signal("-KILL", &[1]);
+    cluster.shell("rm -r 1; mv snapshot 1");
+    for has_broker in [true, false] {
+        (!has_broker).then(|| cluster.signal("-KILL", &[2]));
+        cluster.start(1);
+        cluster.logs(1, "--metadata-from THAT_NODE --discard-newer-metadata");
+        assert_eq!(cluster.processes.remove(&1).unwrap().wait().unwrap().code(), Some(1));
+    }
+    let recover = "cluster recover 1 --voters-stopped --metadata-from 2 --discard-newer-metadata";
+    let said = cluster.says(recover, 0, "keep their replicas: 2");
+    cluster.says(recover, 0, "already the only voter");
+    cluster.says(&format!("cluster recover 2 --join {}", quorum_id(&said)), 0, "keeps its replicas");
+    cluster.start_all(&[1, 2]);
+    cluster.produce("later-19", 1, 10..20);
+    cluster.has("later-19", 1, 20);
+}
+
+#[test]
 fn brokers_keep_their_replicas_and_give_a_dedicated_controller_their_newer_metadata() {
     let mut cluster = Cluster::new(&["controller", "controller", "controller", "broker", "broker"]);
     cluster.says("topic create orders -p 2 --replication-factor 1", 0, "");

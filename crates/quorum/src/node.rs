@@ -84,7 +84,7 @@ impl Quorum {
             ..raft::Config::default()
         };
         let logger = slog::Logger::root(slog::Discard, slog::o!());
-        let node = RawNode::new(&config, memory, &logger).map_err(|e| QuorumError(e.to_string()))?;
+        let node = RawNode::new(&config, memory, &logger).map_err(|e| QuorumError::Invalid(e.to_string()))?;
         let mut quorum = Self {
             node,
             id: start.id,
@@ -441,14 +441,14 @@ fn encode(messages: &[eraftpb::Message]) -> Vec<(RaftId, Bytes)> {
 
 fn check_start(start: &Start) -> Result<(), QuorumError> {
     if start.id.0 == 0 {
-        return Err(QuorumError("a Raft id must not be zero".into()));
+        return Err(QuorumError::Invalid("a Raft id must not be zero".into()));
     }
     let mut index = start.snapshot.index;
     let mut term = start.snapshot.term;
     for entry in &start.entries {
         index += 1;
         if entry.index != index || entry.term < term {
-            return Err(QuorumError(format!(
+            return Err(QuorumError::Invalid(format!(
                 "entry {} of term {} cannot follow index {} of term {term}",
                 entry.index,
                 entry.term,
@@ -458,15 +458,15 @@ fn check_start(start: &Start) -> Result<(), QuorumError> {
         term = entry.term;
     }
     if start.hard_state.term < term {
-        return Err(QuorumError(format!(
+        return Err(QuorumError::Invalid(format!(
             "the log has term {term}, the vote file only {}",
             start.hard_state.term
         )));
     }
     match &start.membership {
-        Some((at, _)) if *at > index => {
-            Err(QuorumError(format!("the membership is that of entry {at}, but the log ends at {index}")))
-        }
+        Some((at, _)) if *at > index => Err(QuorumError::Invalid(format!(
+            "the membership is that of entry {at}, but the log ends at {index}"
+        ))),
         Some(_) | None => Ok(()),
     }
 }

@@ -24,11 +24,17 @@ pub struct Start {
 
 /// The state on disk is invalid, or contradicts that of the other members. The member must stop.
 #[derive(Debug)]
-pub struct QuorumError(pub(crate) String);
+pub enum QuorumError {
+    /// This member's own disk is at fault.
+    Invalid(String),
+    /// The leader lacks committed entries. A member forgets what was committed when it restarts, so it must not join that quorum again.
+    Split(String),
+}
 
 impl fmt::Display for QuorumError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
+        let (Self::Invalid(text) | Self::Split(text)) = self;
+        f.write_str(text)
     }
 }
 

@@ -27,7 +27,7 @@ pub(crate) use voters::VoterChange;
 use crate::node::departures::Departures;
 use crate::node::effects::{Effects, Input, OwnerLoop};
 use crate::node::identity::Identity;
-use crate::node::job::JobDone;
+use crate::node::job::{Job, JobDone};
 use crate::node::mail::{Change, Mail, MetadataMail, everything};
 use crate::node::raft_store::{RaftStore, StoreError, Stored};
 use crate::node::request::{EncodedFrame, RawRequest};
@@ -44,7 +44,7 @@ use forwarding::{Forwarding, Payload, Requester};
 use handover::Handover;
 use monitor::Monitor;
 use peers::Peers;
-use quorum::{Persist, Quorum};
+use quorum::{Persist, Quorum, QuorumError};
 use serving::BrokerLifecycle;
 use snapshots::Fetching;
 use std::sync::Arc;
@@ -80,6 +80,8 @@ pub struct Metadata {
     /// The committed metadata, without replicas.
     view: Arc<View>,
     handover: Handover,
+    /// The quorum lacks committed entries. Nothing more is done until that is recorded, and the node exits.
+    is_split: bool,
     snapshotting: bool,
     /// A member needs a newer snapshot than the latest one.
     snapshot_wanted: bool,
@@ -147,6 +149,7 @@ impl Metadata {
             fetching: None,
             view,
             handover: Handover::default(),
+            is_split: false,
             snapshotting: false,
             snapshot_wanted: false,
             full: None,
@@ -171,6 +174,9 @@ impl Metadata {
 
     /// Handles an input.
     pub fn handle(&mut self, now: Now, input: Input, fx: &mut Effects) {
+        if self.is_split && !matches!(input, Input::JobDone(JobDone::SplitNoted(_))) {
+            return;
+        }
         match input {
             Input::Mail(Mail::Request(raw)) => self.request(now, raw, fx),
             Input::Mail(Mail::Metadata(mail)) => self.mail(now, mail, fx),
@@ -263,8 +269,17 @@ impl Metadata {
     }
 
     fn step_quorum(&mut self, message: &Bytes, fx: &mut Effects) {
-        if let Err(error) = self.quorum.step(message) {
-            fx.fatal = Some(error.to_string());
+        match self.quorum.step(message) {
+            Ok(()) => {}
+            Err(QuorumError::Invalid(reason)) => fx.fatal = Some(reason),
+            Err(QuorumError::Split(evidence)) => {
+                self.is_split = true;
+                fx.jobs.push(Job::NoteSplit {
+                    store: self.store.clone(),
+                    quorum: self.committed.cluster_id,
+                    evidence,
+                });
+            }
         }
     }
 
@@ -308,6 +323,7 @@ impl Metadata {
             JobDone::RaftPersisted { number, outcome, again } => {
                 self.persisted(now, number, outcome, again, fx)
             }
+            JobDone::SplitNoted(reason) => fx.fatal = Some(reason),
             JobDone::Snapshotted { outcome } => self.snapshotted(outcome, fx),
             other @ (JobDone::Partition(_)
             | JobDone::Removed { .. }

@@ -5,6 +5,7 @@
 pub(crate) mod charter;
 mod files;
 mod removed;
+mod split;
 pub mod stopped;
 
 use base::{EndOffset, LeaderEpoch, Now, PartitionIndex, Span, TopicId, Uuid, hit, planted};
@@ -42,6 +43,8 @@ pub enum StoreError {
     Damaged(&'static str),
     /// Something was missing to flush the log: room on the disk, memory, open files.
     NotFlushed,
+    /// The node has found its quorum without committed entries. This has the remedy.
+    Split(String),
 }
 
 impl fmt::Display for StoreError {
@@ -49,7 +52,7 @@ impl fmt::Display for StoreError {
         match self {
             Self::Open(error) => error.fmt(f),
             Self::Append(error) => error.fmt(f),
-            Self::Scan(text) => f.write_str(text),
+            Self::Scan(text) | Self::Split(text) => f.write_str(text),
             Self::Disk(error) => error.fmt(f),
             Self::Damaged(file) => write!(f, "'{file}' is damaged or of a later version of this program"),
             Self::NotFlushed => {
@@ -68,7 +71,7 @@ impl StoreError {
             Self::Append(error) => matches!(error, AppendError::Unavailable(_)),
             Self::Disk(error) | Self::Open(OpenLogError::Disk(error)) => error.is_retriable(),
             Self::NotFlushed => true,
-            Self::Open(_) | Self::Scan(_) | Self::Damaged(_) => false,
+            Self::Open(_) | Self::Scan(_) | Self::Damaged(_) | Self::Split(_) => false,
         }
     }
 }
@@ -142,6 +145,7 @@ impl RaftStore {
             }
         };
         let (image, snapshot) = read_snapshot(&**dir.disk())?;
+        split::check(&**dir.disk(), image.cluster_id)?;
         let mut log =
             Log::create(dir, &log_name()?, TOPIC_ID, log_config(), now).map_err(StoreError::Open)?;
         let entries = read_entries(&mut log, &snapshot)?;
@@ -159,6 +163,11 @@ impl RaftStore {
         let inner = Inner { log, state, snapshot: covered, fetched: None, installed: None };
         let store = Arc::new(Self { dir: dir.clone(), inner: Mutex::new(inner) });
         Ok(Stored { store, start, image })
+    }
+
+    /// Keeps the node out of this quorum from its next start on, and returns the reason for its exit. Waits for the device.
+    pub(crate) fn note_split(&self, quorum: Uuid, evidence: &str) -> String {
+        split::write(&**self.dir.disk(), quorum, evidence)
     }
 
     /// Makes a write of the quorum durable. Waits for the device.

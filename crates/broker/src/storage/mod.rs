@@ -215,6 +215,7 @@ impl Storage {
             }
             other @ (JobDone::Partition(_)
             | JobDone::RaftPersisted { .. }
+            | JobDone::SplitNoted(_)
             | JobDone::Snapshotted { .. }
             | JobDone::ShardLoaded { .. }
             | JobDone::Truncated { .. }

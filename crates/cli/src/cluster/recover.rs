@@ -25,13 +25,13 @@ pub(crate) struct Recover {
     lost: Option<Vec<i32>>,
     /// Use the metadata of another survivor, because they are newer or these are damaged: its data directory, or a copy without the
     /// directories of topics.
-    #[arg(long, value_name = "OTHER_DIR")]
+    #[arg(long, value_name = "OTHER_DIR", group = "other")]
     metadata_from: Option<PathBuf>,
     /// After another node was recovered: let this one join it with its replicas. That recovery has printed the id.
-    #[arg(long, value_name = "QUORUM_ID", value_parser = parse_id, allow_hyphen_values = true, conflicts_with_all = ["voters_stopped", "lost", "metadata_from"])]
+    #[arg(long, value_name = "QUORUM_ID", group = "other", value_parser = parse_id, allow_hyphen_values = true, conflicts_with_all = ["voters_stopped", "lost", "metadata_from"])]
     join: Option<Uuid>,
-    /// Join although this node has metadata changes that the recovered node lacks.
-    #[arg(long, requires = "join")]
+    /// Give up this node's metadata changes that the quorum of --join, or the node of --metadata-from, lacks.
+    #[arg(long, requires = "other")]
     discard_newer_metadata: bool,
 }
 
@@ -59,7 +59,11 @@ impl Recover {
             return Ok(node.plan_rejoin(quorum, self.discard_newer_metadata)?);
         }
         let source = self.metadata_from.as_deref().map(StoppedNode::open).transpose()?;
-        let how = stopped::Recover { lost: self.lost.as_deref(), source: source.as_ref() };
+        let how = stopped::Recover {
+            lost: self.lost.as_deref(),
+            source: source.as_ref(),
+            discards_newer: self.discard_newer_metadata,
+        };
         Ok(node.plan_recovery(examine(node)?, how)?)
     }
 }

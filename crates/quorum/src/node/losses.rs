@@ -5,16 +5,13 @@ use crate::types::QuorumError;
 use raft::StateRole;
 use raft::eraftpb::{self, MessageType};
 
-const REVERTED: &str = "the controllers' disks are older than the cluster, as after a restore from a snapshot. \
-    Stop all nodes, and run `ottla cluster recover` on a controller with `--metadata-from` a broker that has kept its disk";
-
 impl Quorum {
     /// A leader never sends a commit index beyond what this member has confirmed.
     pub(super) fn check_not_lost(&self, message: &eraftpb::Message) -> Result<(), QuorumError> {
         let last = self.last_index();
         let is_heartbeat = message.get_msg_type() == MessageType::MsgHeartbeat && message.term >= self.term();
         if is_heartbeat && message.commit > last {
-            return Err(QuorumError(format!(
+            return Err(QuorumError::Invalid(format!(
                 "this member's log ends at {last}, but it had confirmed {} to the leader: its disk has lost data. \
                  Remove it from the quorum if it votes, and let it join again with an empty directory. \
                  Keep the old one: `ottla storage import` reads the partitions that have no other replica.",
@@ -35,8 +32,8 @@ impl Quorum {
             && message.term == self.term()
             && message.index > last
         {
-            return Err(QuorumError(format!(
-                "this controller's metadata end at entry {last}, but another node has committed {}: {REVERTED}",
+            return Err(QuorumError::Split(format!(
+                "this controller's metadata end at entry {last}, but another node has committed {}",
                 message.index
             )));
         }
@@ -45,8 +42,8 @@ impl Quorum {
         let differs =
             |(index, term)| index == committed && raft.raft_log.term(index).is_ok_and(|own| own != term);
         if kind == MessageType::MsgAppend && message.term >= self.term() && positions.any(differs) {
-            return Err(QuorumError(format!(
-                "the controller has another entry {committed} than this node has committed: {REVERTED}"
+            return Err(QuorumError::Split(format!(
+                "the controller has another entry {committed} than this node has committed"
             )));
         }
         Ok(())

@@ -22,6 +22,8 @@ pub struct Recover<'a> {
     pub lost: Option<&'a [i32]>,
     /// Another survivor, whose metadata are used.
     pub source: Option<&'a StoppedNode>,
+    /// They are used even if the node's own look newer.
+    pub discards_newer: bool,
 }
 
 /// A change of a directory that has not been made yet.
@@ -76,7 +78,12 @@ impl StoppedNode {
         let losses = if how.source.is_none() { self.metadata_losses(&metadata) } else { Vec::new() };
         let lost: Option<Vec<_>> = how.lost.map(|ids| ids.iter().copied().map(BrokerId).collect());
         let source = how.source.map(|source| self.metadata_of(source)).transpose()?;
-        let recovery = Recovery { lost: lost.as_deref(), source, random: self.random_id()? };
+        let recovery = Recovery {
+            lost: lost.as_deref(),
+            source,
+            discards_newer: how.discards_newer,
+            random: self.random_id()?,
+        };
         let image = metadata.image.clone();
         let Some(plan) = metadata.plan_recovery(&logs, recovery).map_err(|error| self.failure(error))? else {
             let effects = vec![format!("node {node} is already the only voter")];

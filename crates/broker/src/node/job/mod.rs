@@ -117,6 +117,15 @@ pub enum Job {
         /// What.
         persist: Persist,
     },
+    /// Record that the quorum lacks committed entries.
+    NoteSplit {
+        /// Where.
+        store: Arc<RaftStore>,
+        /// The id of the quorum.
+        quorum: base::Uuid,
+        /// What shows it.
+        evidence: String,
+    },
     /// Write a snapshot of the metadata.
     SnapshotMetadata {
         /// Where.
@@ -183,6 +192,8 @@ pub enum Lane {
 pub enum JobDone {
     /// Of [`Job::Partition`].
     Partition(replica::JobDone),
+    /// Of [`Job::NoteSplit`], with the reason for the node's exit.
+    SplitNoted(String),
     /// Of [`Job::PersistRaft`].
     RaftPersisted {
         /// Which write.
@@ -263,7 +274,7 @@ impl Job {
     pub const fn lane(&self) -> Lane {
         match self {
             Self::Partition(replica::Job::Flush(_)) => Lane::Flush,
-            Self::PersistRaft { .. } => Lane::Metadata,
+            Self::PersistRaft { .. } | Self::NoteSplit { .. } => Lane::Metadata,
             Self::Validate(_) => Lane::Validation,
             Self::LoadShard(_)
             | Self::Trim(_)
@@ -307,6 +318,9 @@ impl Job {
                 let full = outcome.as_ref().is_err_and(StoreError::is_retriable);
                 let number = persist.number;
                 JobDone::RaftPersisted { number, outcome, again: full.then(|| Box::new(persist)) }
+            }
+            Self::NoteSplit { store, quorum, evidence } => {
+                JobDone::SplitNoted(store.note_split(quorum, &evidence))
             }
             Self::SnapshotMetadata { store, image, point } => {
                 JobDone::Snapshotted { outcome: store.snapshot(&image, point).map(Box::new) }
@@ -359,6 +373,7 @@ pub(crate) fn finish(shared: &Shared, now: Now, done: JobDone, fx: &mut Effects)
         | JobDone::Trimmed { .. }
         | JobDone::Truncated { .. }
         | JobDone::RaftPersisted { .. }
+        | JobDone::SplitNoted(_)
         | JobDone::Snapshotted { .. }
         | JobDone::PartitionsOpened(_)
         | JobDone::Discarded(_)

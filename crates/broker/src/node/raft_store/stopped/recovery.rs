@@ -20,6 +20,8 @@ pub struct Recovery<'a> {
     pub lost: Option<&'a [BrokerId]>,
     /// The metadata of another survivor, to be used instead of the node's own.
     pub source: Option<StoppedMetadata>,
+    /// They are used even if the node's own look newer, as those of a restored controller do after its election.
+    pub discards_newer: bool,
     /// Randomness for the id of the new quorum.
     pub random: Uuid,
 }
@@ -99,7 +101,8 @@ impl StoppedMetadata {
         how: Recovery<'_>,
     ) -> Result<Option<QuorumRecovery>, RecoveryError> {
         let is_needless = self.is_only_voter() && self.damaged_files.is_empty() && self.log.losses.is_empty();
-        let has_taken_over = how.source.map_or(Ok(false), |source| self.take_over(source))?;
+        let has_taken_over =
+            how.source.map_or(Ok(false), |source| self.take_over(source, how.discards_newer))?;
         if is_needless && !has_taken_over {
             return self.check_recovered(how.lost.unwrap_or_default()).map(|()| None);
         }
@@ -148,7 +151,7 @@ impl StoppedMetadata {
     }
 
     /// Continues with the metadata of another node. False if the node's own have all of them.
-    fn take_over(&mut self, source: Self) -> Result<bool, RecoveryError> {
+    fn take_over(&mut self, source: Self, discards_newer: bool) -> Result<bool, RecoveryError> {
         if !source.is_complete() {
             return Err(RecoveryError::SourceDamaged);
         }
@@ -163,6 +166,7 @@ impl StoppedMetadata {
                 return Err(RecoveryError::OtherCluster);
             }
             _ if own.is_zero() => theirs,
+            Relation::Same if discards_newer => own,
             Relation::Same if self.is_complete() && self.position > source.position => {
                 return Err(RecoveryError::SourceOlder);
             }
@@ -178,7 +182,7 @@ impl StoppedMetadata {
         let index = source.position.index.max(self.position.index);
         (self.image, self.membership, self.has_lost_entries) = (source.image, source.membership, false);
         (self.image.cluster_id, self.term) = (quorum, self.term.max(source.term));
-        self.position = self.position.max(source.position);
+        self.position = if discards_newer { source.position } else { self.position.max(source.position) };
         // The new snapshot has to cover the node's own, and the membership in its `quorum-state`.
         self.image.index = index;
         Ok(true)
@@ -264,7 +268,7 @@ impl fmt::Display for RecoveryError {
                 "the metadata are damaged: use those of another node with --metadata-from. If no other node is left, name all other brokers with --lost",
             ),
             Self::SourceDamaged => f.write_str("the metadata of --metadata-from are damaged: use those of another node"),
-            Self::SourceOlder => f.write_str("the node's own metadata are newer: leave out --metadata-from"),
+            Self::SourceOlder => f.write_str("the node's own metadata are newer: leave out --metadata-from. If its disk was restored from a snapshot, add --discard-newer-metadata instead"),
             Self::OtherCluster => f.write_str("the directory belongs to another cluster, or to a later recovery of this one"),
             Self::Diverged => f.write_str(
                 "the two nodes have run in different quorums since a recovery, and their histories cannot be merged: keep one of them, and start the other with an empty data directory",

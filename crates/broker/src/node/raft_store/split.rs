@@ -1,0 +1,36 @@
+//! The file of a node that has found its quorum without committed entries. The node does not start in that quorum again: it would
+//! give up the last copy of those entries, or make others do so.
+
+use super::StoreError;
+use base::Uuid;
+use seglog::disk::Disk;
+use seglog::durable::{read_small, write_small};
+
+const FILE: &str = "quorum-split";
+
+fn refusal(evidence: &str) -> String {
+    format!(
+        "{evidence}: the controllers' disks are older than the cluster, as after a restore from a snapshot. Stop all nodes. Run `ottla cluster recover` \
+         on a node that has kept its disk, or on a dedicated controller with `--metadata-from THAT_NODE --discard-newer-metadata`. \
+         Until then, the file {FILE} keeps this node from starting"
+    )
+}
+
+/// Returns the reason for the node's exit. Waits for the device.
+pub(super) fn write(disk: &dyn Disk, quorum: Uuid, evidence: &str) -> String {
+    match write_small(disk, FILE, format!("{quorum} {evidence}\n").as_bytes()) {
+        Ok(()) => refusal(evidence),
+        Err(error) => {
+            format!("{}. It cannot be written, so do not start the node: {error}", refusal(evidence))
+        }
+    }
+}
+
+/// A recovery or a join gives the node another quorum, which ends the refusal.
+pub(super) fn check(disk: &dyn Disk, quorum: Uuid) -> Result<(), StoreError> {
+    let Some(content) = read_small(disk, FILE)? else { return Ok(()) };
+    match String::from_utf8_lossy(&content).strip_prefix(&format!("{quorum} ")) {
+        Some(evidence) => Err(StoreError::Split(refusal(evidence.trim_end()))),
+        None => Ok(disk.remove(FILE)?),
+    }
+}
