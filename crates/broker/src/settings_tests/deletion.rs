@@ -168,6 +168,20 @@ fn the_oldest_deleted_topic_goes_first_when_the_disk_is_short_of_space() {
 }
 
 #[test]
+fn a_directory_of_no_topic_is_reported_until_it_is_gone() {
+    let mut site = Site::start(&[""]);
+    site.kill(1, 100);
+    site.disk(1).create_dir("lost-0").unwrap();
+    site.bring_up(1);
+    let findings = |site: &Site| format!("{:?}", site.node(1).unwrap().shared.health.findings());
+    site.run(100_000);
+    assert!(findings(&site).contains("data/lost-0, 1 in all"), "{}", findings(&site));
+    site.disk(1).remove_dir("lost-0").unwrap();
+    site.run(40_000);
+    assert_eq!(findings(&site), "[]");
+}
+
+#[test]
 fn a_directory_that_was_put_back_is_never_deleted() {
     for (delay, is_created_again) in [(0, false), (0, true), (60_000, false)] {
         let mut site = Site::start(&[&format!("log.segment.delete.delay.ms={delay}")]);

@@ -14,6 +14,7 @@ use cluster::{DeletedTopic, Delta, Image, Topic};
 use seglog::PartitionName;
 use seglog::dir::RemoveDirJob;
 use seglog::disk::DiskError;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// How often the delays and the free space are looked at while there are deleted files.
@@ -139,7 +140,7 @@ impl Storage {
         fx.jobs.push(Job::FindLeftovers(self.search()));
     }
 
-    fn search(&self) -> FindLeftovers {
+    pub(super) fn search(&self) -> FindLeftovers {
         FindLeftovers { open: self.view.replicas.clone(), image: Box::new(self.image.clone()) }
     }
 
@@ -168,12 +169,12 @@ impl Storage {
             self.shared.directories.spare_kept(&mut removals);
             self.remove_files(removals, fx);
         }
-        let (search, mut discards) = (self.search(), Vec::new());
+        let (search, mut discards, mut strays) = (self.search(), Vec::new(), BTreeSet::new());
         // A directory may have been opened or taken away since it was listed.
         for (dir, name, topic) in directories.into_iter().filter(|(dir, name, _)| !search.is_open(dir, name))
         {
             let is_in_transit = self.local.transit.names.contains(&name);
-            let path = format!("{}/{name}", self.shared.directories.describe(&dir).1);
+            let path = self.partition_path(&dir, &name);
             let (topic, fate) = match Leftover::of(
                 &name,
                 topic,
@@ -193,6 +194,7 @@ impl Storage {
                         "The directory {path} belongs to no topic; it is left alone. `ottla storage import` makes a topic of it"
                     );
                     fx.log(Level::Warn, text);
+                    strays.insert(path);
                     continue;
                 }
                 Leftover::Expected(_) | Leftover::Stray => continue,
@@ -202,6 +204,9 @@ impl Storage {
         self.local.transit.names.extend(discards.iter().map(|discard| discard.name.clone()));
         self.start_discards(discards, fx);
         self.report_leftover_search();
+        if is_first {
+            self.report_strays(strays, now.mono);
+        }
     }
 
     /// True once all partitions are open. Later deletions then find all of their directories at once.

@@ -35,6 +35,7 @@ pub(super) struct Local {
     pub(super) removed: Deletions,
     /// The directories have been searched for leftovers since the start.
     pub(super) has_swept: bool,
+    pub(super) strays: super::strays::Strays,
     /// The log already says that partitions wait.
     has_logged_waiting: bool,
     /// Deleted partitions whose directories still exist.
@@ -61,6 +62,7 @@ impl Local {
             postponed: None,
             removed: Deletions::new(),
             has_swept: false,
+            strays: super::strays::Strays::default(),
             has_logged_waiting: false,
             latest_config: RefCell::default(),
             removals: 0,

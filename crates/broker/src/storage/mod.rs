@@ -13,6 +13,7 @@ mod mover;
 mod partitions;
 mod repair;
 mod scrubber;
+mod strays;
 mod tiers;
 
 use crate::node::departures::Departures;
@@ -111,6 +112,7 @@ impl OwnerLoop for Storage {
             self.take_inventory_when_due(now, fx);
             self.remove_replaced(fx);
             self.purge_when_due(now, fx);
+            self.search_strays_when_due(now.mono, fx);
             self.evict_producers_when_due(now, fx);
             self.move_when_due(now, fx);
             self.survey_when_due(now, fx);
@@ -231,6 +233,7 @@ impl Storage {
             UpkeepDone::ScrubResumed(pass) => self.scrub_paused(pass),
             UpkeepDone::Scrubbed(scrubbed) => self.scrubbed(scrubbed, now, fx),
             UpkeepDone::Inventoried(done) => self.inventoried(done, now, fx),
+            UpkeepDone::StraysFound(found) => self.strays_found(found, now.mono),
             UpkeepDone::Purged(purged) => self.purged(purged, fx),
             UpkeepDone::ProducersEvicted => self.next_eviction = Some(now.mono + EVICT_EVERY),
             UpkeepDone::Surveyed(surveyed) => self.surveyed(surveyed),

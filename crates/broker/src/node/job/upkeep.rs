@@ -1,6 +1,7 @@
 //! The periodic jobs of the storage owner, which run in the background lane.
 
 use super::inventory::Inventoried;
+use super::leftovers::{FindLeftovers, Leftovers};
 use super::purge::Purged;
 use super::relocate::{Relocated, Relocation};
 use super::scrub::{Pass, Scrub, Scrubbed};
@@ -18,6 +19,8 @@ pub enum Upkeep {
     Scrub(Scrub),
     /// Look for missing segments.
     Inventory(Replicas),
+    /// List the directories that no partition has open.
+    FindStrays(FindLeftovers),
     /// Remove deleted files whose time has come.
     Purge(Now),
     /// Forget idle producers, because the node has too many.
@@ -37,6 +40,8 @@ pub enum UpkeepDone {
     Scrubbed(Scrubbed),
     /// Of [`Upkeep::Inventory`].
     Inventoried(Inventoried),
+    /// Of [`Upkeep::FindStrays`], unless a disk has failed.
+    StraysFound(Option<Leftovers>),
     /// Of [`Upkeep::Purge`].
     Purged(Purged),
     /// Of [`Upkeep::EvictProducers`].
@@ -58,6 +63,7 @@ impl Upkeep {
                 shared.raft_store.as_deref(),
                 &shared.health,
             )),
+            Self::FindStrays(find) => UpkeepDone::StraysFound(find.run(directories).ok()),
             Self::Purge(now) => UpkeepDone::Purged(super::purge::run(directories, now)),
             Self::EvictProducers(replicas, now) => {
                 shared.evict_producers(&replicas, now);

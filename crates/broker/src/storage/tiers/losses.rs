@@ -237,7 +237,7 @@ impl Storage {
 
     /// A directory of this broker, as a word of a command.
     pub(super) fn path_of(&self, dir: &Arc<LogDir>, name: &str) -> String {
-        shell_word(&format!("{}/{name}", self.shared.directories.describe(dir).1)).to_string()
+        shell_word(&self.partition_path(dir, name)).to_string()
     }
 
     /// Imports a topic's tier, and a directory. A deleted topic of the same name may have a tier too.
