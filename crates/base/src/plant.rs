@@ -274,6 +274,7 @@ bugs! {
     T44 Node "Delete an orphan below the log start although no earlier writer accounts for it.",
     T45 Node "Purge a deleted topic after a cold start without a confirmation.",
     T46 Node "Rebuild a manifest from the objects of a writer that the partition has never had.",
+    T47 Node "Delete an orphan although a rebuilt page has taken it in place of a lost object.",
 }
 
 #[cfg(feature = "sim")]

@@ -115,6 +115,13 @@ impl Collector {
         }
     }
 
+    /// Takes objects out of the queue.
+    pub(crate) fn keep(&mut self, paths: &BTreeSet<String>) {
+        for (_, garbage) in self.garbage.iter_mut().filter(|_| !paths.is_empty()) {
+            garbage.objects.retain(|path| !paths.contains(path));
+        }
+    }
+
     /// Whether an object is already known to be lost or suspect.
     pub(crate) fn reports(&self, entry: &Entry) -> bool {
         let end = |lost: &Failure| lost.offsets.as_ref().map(|offsets| offsets.end);

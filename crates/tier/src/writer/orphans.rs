@@ -10,15 +10,15 @@ use crate::author::Author;
 use crate::collector::Collector;
 use crate::failure::{Failure, FailureKind};
 use crate::line::Line;
-use crate::manifest::Manifest;
+use crate::manifest::{Entry, Manifest};
 use crate::names::Place;
 use crate::predecessors::Predecessors;
 use crate::request::Answer;
 use crate::situation::{Facts, Situation};
 use crate::sweep::Orphan;
-use base::{EndOffset, Instant, Span};
+use base::{EndOffset, Instant, Span, planted};
 use cluster::tier::{Handover, ObjectName, TierPoint};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{ControlFlow, Range};
 
 /// The pause after a pass that has failed doubles within these limits.
@@ -55,6 +55,8 @@ pub(crate) struct Orphans {
     /// They precede any other request, and a commit, since only the mark shows that an object was never committed.
     pub(super) pins: Pins,
     pass: Option<Box<Pass>>,
+    /// The ends of the objects in rebuilt pages. An earlier sweep may have found some of them as orphans (T47).
+    adopted: BTreeMap<ObjectName, EndOffset>,
     /// The ends of those whose offsets are not uploaded yet.
     pending: BTreeMap<ObjectName, EndOffset>,
     /// The lowest of them, until a sweep is requested for it.
@@ -126,6 +128,7 @@ impl Orphans {
             predecessors: Predecessors::default(),
             pins: Pins::default(),
             pass: None,
+            adopted: BTreeMap::new(),
             pending: BTreeMap::new(),
             awaited_end: None,
             pause: Span::ZERO,
@@ -150,6 +153,15 @@ impl Orphans {
         }
     }
 
+    /// Keeps the objects of a rebuilt page, also those that were released as redundant.
+    pub(super) fn adopt(&mut self, entries: &[Entry], collector: &mut Collector) {
+        let is_new = |entry: &&Entry| !planted!(T47) && self.adopted.insert(entry.name, entry.end).is_none();
+        let paths: BTreeSet<_> =
+            entries.iter().filter(is_new).map(|entry| self.place.data(entry.name)).collect();
+        self.pass.iter_mut().for_each(|pass| pass.released.retain(|path| !paths.contains(path)));
+        collector.keep(&paths);
+    }
+
     /// Takes the committed manifest, and the writer once it has a term.
     pub(super) fn step(
         &mut self,
@@ -162,6 +174,7 @@ impl Orphans {
         let start = situation.point.map_or(manifest.start, |point| point.start.max(manifest.start));
         self.predecessors.add_committed(std::mem::take(&mut collector.writers));
         collector.oldest_term.take().into_iter().for_each(|term| self.predecessors.forget_before(term));
+        self.adopted.retain(|_, end| *end > start);
         self.begin_pass(manifest.tail.end.max(start), collector, now);
         while self.line.is_free(now) {
             if let Some(task) = self.pins.next_task().filter(|_| self.inherited.is_some()) {
@@ -183,6 +196,7 @@ impl Orphans {
                         pass.check = Some(check);
                         out.start(&mut self.line, Action::Request(Asker::Orphans, task));
                     }
+                    ControlFlow::Break(_) if self.adopted.contains_key(&name) => {}
                     ControlFlow::Break(Verdict::Redundant) => pass.release(self.place, check.orphan),
                     ControlFlow::Break(Verdict::Expired(offsets)) => {
                         pass.release(self.place, check.orphan);

@@ -76,18 +76,9 @@ impl Plan {
     fn new(found: &BTreeMap<ObjectName, Entry>, point: &TierPoint, writers: &Predecessors) -> Self {
         let mark = point.manifest.map(|manifest| manifest.name);
         let current = found.values().filter(|it| !is_abandoned(it.name, point.term));
-        let (earlier, later): (Vec<Entry>, Vec<Entry>) = current.partition(|it| Some(it.name) < mark);
-        let is_known = |entry: &Entry| writers.know_writer_of(entry.name) || planted!(T46);
-        let of_known = Self::of(earlier.iter().copied().filter(is_known).collect(), &later, point);
-        if of_known.is_complete {
-            return of_known;
-        }
-        let is_refused = !reused_terms(earlier.iter().map(|entry| entry.name)).is_empty();
-        Self { is_refused, ..Self::of(earlier, &later, point) }
-    }
-
-    /// Takes the objects before and after the mark.
-    fn of(earlier: Vec<Entry>, later: &[Entry], point: &TierPoint) -> Self {
+        let (mut earlier, later): (Vec<Entry>, Vec<Entry>) = current.partition(|it| Some(it.name) < mark);
+        let reused = reused_terms(earlier.iter().map(|entry| entry.name).filter(|_| !planted!(T46)));
+        earlier.retain(|entry| !reused.contains(&entry.name.term) || writers.know_writer_of(entry.name));
         let (mut chain, mut holes) = (Vec::new(), Vec::new());
         let mut pieces = cover(earlier.iter().copied(), point.start..point.end);
         if pieces.iter().filter_map(|(_, entry)| Some(entry.as_ref()?.bytes)).sum::<u64>() == point.bytes {
@@ -105,9 +96,10 @@ impl Plan {
         for entry in deleted.into_iter().rev().map_while(|(_, entry)| entry) {
             bytes += if bytes < point.bytes { entry.bytes } else { 0 };
         }
-        let later = later.iter().copied().filter(|entry| entry.end > point.end).max_by_key(|entry| entry.end);
+        let later = later.into_iter().filter(|entry| entry.end > point.end).max_by_key(|entry| entry.end);
         let is_complete = holes.is_empty() && bytes == point.bytes;
-        Self { start: point.start, chain, holes, is_complete, later, is_refused: false, log: None }
+        let is_refused = !reused.is_empty() && !is_complete;
+        Self { start: point.start, chain, holes, is_complete, later, is_refused, log: None }
     }
 
     fn obstacle(&self, point: &TierPoint, facts: &Facts) -> Option<Rebuild> {

@@ -546,9 +546,28 @@ fn the_log_does_not_continue_an_orphan_of_another_epoch() {
 }
 
 #[test]
+fn an_orphan_that_a_rebuilt_page_has_taken_is_not_deleted() {
+    let mut site = tiered(1, &[1], &format!("{TIERED} file.delete.delay.ms=100000"));
+    site.upload_without_commit(60);
+    site.kill(1, 100);
+    site.store.fails = None;
+    site.bring_up(1);
+    site.run(10_000);
+    site.expire_locally();
+    // The leader has the first page in memory.
+    let committed =
+        site.data_objects().into_iter().filter(|path| path.contains("/0000000002-")).nth(5).unwrap();
+    site.store.objects.0.retain(|path, _| !path.ends_with(".page") && *path != committed);
+    site.run(300_000);
+    site.restart(1);
+    site.has_exactly(0..61);
+}
+
+#[test]
 fn without_their_rules_orphans_would_be_lost_or_adopted() {
     assert_caught(Bug::T30, a_rescued_orphan_does_not_replace_a_lost_object);
     assert_caught(Bug::T33, an_orphan_that_arrives_after_the_takeover_does_not_replace_a_lost_object);
     assert_caught(Bug::T34, an_orphan_of_restored_disks_does_not_replace_a_lost_object);
     assert_caught(Bug::T35, the_next_leader_rescues_a_pinned_copy);
+    assert_caught(Bug::T47, an_orphan_that_a_rebuilt_page_has_taken_is_not_deleted);
 }
