@@ -331,7 +331,7 @@ fn without_their_rules_nodes_would_connect_wrongly() {
 #[test]
 fn a_controller_from_a_snapshot_does_not_split_the_metadata() {
     for (restarts, reaction) in [
-        (0, "node 2: the controller has another entry"),
+        (0, "node 2: the controller's log conflicts"),
         (3, "node 1: this controller's metadata end at entry"),
     ] {
         let mut cluster = TestCluster::of_files(&[controller(), broker()]);

@@ -43,7 +43,7 @@ impl Quorum {
             |(index, term)| index == committed && raft.raft_log.term(index).is_ok_and(|own| own != term);
         if kind == MessageType::MsgAppend && message.term >= self.term() && positions.any(differs) {
             return Err(QuorumError::Split(format!(
-                "the controller has another entry {committed} than this node has committed"
+                "the controller's log conflicts with this node's committed entry {committed}"
             )));
         }
         Ok(())
