@@ -70,12 +70,6 @@ impl<R, T, A> Decision<R, T, A> {
         self
     }
 
-    /// The same as [`Self::add_reply`].
-    #[deprecated(note = "use `add_reply`")]
-    pub fn answer(&mut self, token: T, reply: A) -> &mut Self {
-        self.add_reply(token, reply)
-    }
-
     /// Asks for a tick at `at` or earlier.
     pub fn wake(&mut self, at: Instant) -> &mut Self {
         self.wake_at = Some(self.wake_at.map_or(at, |old| old.min(at)));

@@ -19,6 +19,8 @@ use rpds::RedBlackTreeMapSync as Map;
 
 pub(crate) const OTTLA_VERSION: &str = "ottla.version";
 const LOST_TAILS_LEVEL: i16 = 13;
+/// The level of `ottla.version` that release 0.3.0 adds.
+pub const LEVEL_17: i16 = 17;
 
 /// A topic and its partitions.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -271,6 +273,13 @@ impl Image {
     #[must_use]
     pub fn guards_lost_tails(&self) -> bool {
         self.feature_level(OTTLA_VERSION) >= LOST_TAILS_LEVEL
+    }
+
+    /// Whether no node can run release 0.2.0 any more. Until then, nodes write only its formats, and keep those of its
+    /// defaults that they have to agree on.
+    #[must_use]
+    pub fn has_level_17(&self) -> bool {
+        self.feature_level(OTTLA_VERSION) >= LEVEL_17
     }
 
     /// The settings of a topic as `broker` with these fixed settings sees them.

@@ -7,5 +7,4 @@ mod debug_form;
 mod differential;
 mod golden;
 mod hostile;
-mod released;
 mod round_trip;

@@ -17,7 +17,6 @@ pub mod frame;
 mod generated;
 pub mod limits;
 pub mod message;
-pub mod peer_greet;
 pub mod reader;
 pub mod record;
 pub mod splice;

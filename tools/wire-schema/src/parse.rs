@@ -137,7 +137,6 @@ fn field(words: &[&str]) -> Result<Field, String> {
         default: None,
         ignorable: false,
         legacy: false,
-        accessor: false,
         fields: Vec::new(),
     };
     attributes(rest, &mut field)?;
@@ -150,7 +149,6 @@ fn attributes(mut words: &[&str], field: &mut Field) -> Result<(), String> {
         match *word {
             "ignorable" => field.ignorable = true,
             "legacy" => field.legacy = true,
-            "accessor" => field.accessor = true,
             "default" => field.default = Some(shift(&mut words, "a default")?.to_owned()),
             "nullable" => field.nullable = Some(shift_versions(&mut words)?.unwrap_or(field.versions)),
             "tag" => {

@@ -83,8 +83,6 @@ pub struct Field {
     pub ignorable: bool,
     /// Written with fixed-width lengths in flexible versions too.
     pub legacy: bool,
-    /// The Rust struct has methods for it instead of a field.
-    pub accessor: bool,
     /// The fields of the struct that this field defines on the spot.
     pub fields: Vec<Field>,
 }

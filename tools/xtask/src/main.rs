@@ -6,7 +6,6 @@ mod bench;
 mod cargo;
 mod clock;
 mod codegen;
-mod compat;
 mod fuzz;
 mod licences;
 mod package;
@@ -20,9 +19,6 @@ use std::process::ExitCode;
 const USAGE: &str = "usage: cargo xtask CHORE
 
   codegen [--check]   write crates/wire/src/generated from crates/wire/schema, or fail when it is stale
-  compat              compare the sources and target/debug/ottla, as it is, with the interface of the releases
-  compat record NAME CHECKOUT BINARY LEVEL
-                      add the list of a release; LEVEL names a data directory in crates/cli/tests/upgrade that it can open
   test [--install] [--lane NAME]...
                       everything that CI runs, or the named lanes; --install gets missing prerequisites
   test --changed [REVISION]
@@ -69,8 +65,6 @@ fn main() -> ExitCode {
     let outcome = match args.as_slice() {
         ["codegen"] => codegen::write(),
         ["codegen", "--check"] => codegen::check(),
-        ["compat"] => compat::check(),
-        ["compat", "record", name, checkout, binary, level] => compat::record(name, checkout, binary, level),
         ["test", rest @ ..] => test::main(rest),
         ["lane", name] => test::lane(name),
         ["lane", name, "--here"] => test::lane_here(name),

@@ -71,7 +71,7 @@ fn limit_repeated_lists(request: &mut ListOffsetsRequest) {
     for topic in &mut request.topics {
         for part in &mut topic.partitions {
             if !named.insert((topic.name.clone(), part.partition_index)) {
-                part.set_max_num_offsets(part.max_num_offsets().min(1));
+                part.max_num_offsets = part.max_num_offsets.min(1);
             }
         }
     }
@@ -191,7 +191,7 @@ fn look_up(
 
 /// The response for a partition in version 0.
 fn list_for(access: &Access<'_>, topic: &str, part: &ListOffsetsPartition) -> ListOffsetsPartitionResponse {
-    let count = usize::try_from(part.max_num_offsets()).unwrap_or(0);
+    let count = usize::try_from(part.max_num_offsets).unwrap_or(0);
     let listed = access.find_replica(topic, part.partition_index).and_then(|replica| {
         replica.check_epoch(LeaderEpoch(part.current_leader_epoch)).map_err(|error| error.code)?;
         list(replica, part.timestamp, count)
@@ -201,7 +201,7 @@ fn list_for(access: &Access<'_>, topic: &str, part: &ListOffsetsPartition) -> Li
             old_style_offsets.dedup();
             old_style_offsets.truncate(count);
             let mut response = blank(part);
-            response.set_old_style_offsets(old_style_offsets);
+            response.old_style_offsets = old_style_offsets;
             response
         }
         Err(code) => failed(part, code),

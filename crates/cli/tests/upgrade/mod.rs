@@ -9,7 +9,7 @@
 //! | 2 | ffb456e | quotas, a delegation token, schemas, a mirror link |
 //! | 3 | 696943b | roles |
 //! | 8 | 36dcbf19 | stateful jobs, a share and a streams group, two log directories, records that only the journals have |
-//! | 9 | release 0.2.0 | job state in format 2 |
+//! | 9 | 8a0f15f2 | job state in format 2 |
 //! | 10 | c1d69349 | nothing; its jobs have checkpoints with the fields for kept rows and commands |
 //! | 11 | 324c1d7e | the origin of each preferred leader |
 //! | 12 | 33e076d4 | a tiered topic whose records are only in its store |
@@ -110,10 +110,12 @@ fn verify_names_the_limit_of_an_earlier_catalog_until_the_upgrade_is_finalized()
     }
 }
 
-/// A new level fails here until it has an archive. The previous level then needs a test of its own.
+/// The level after it has no archive, because its formats can change until its release.
 #[test]
-fn a_directory_of_the_newest_level_is_archived_and_complete() {
-    open_and_finalize(newest()[OTTLA_VERSION]);
+fn a_directory_of_the_last_release_is_complete_before_and_after_the_upgrade() {
+    const RELEASED_LEVEL: i64 = 16;
+    assert!(newest()[OTTLA_VERSION] <= RELEASED_LEVEL + 1, "archive the level of the last release");
+    open_and_finalize(RELEASED_LEVEL);
 }
 
 fn open_and_finalize(level: i64) {

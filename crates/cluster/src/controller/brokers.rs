@@ -20,7 +20,7 @@ pub const GROUP_VERSION: &str = "group.version";
 /// journal of a log directory. Level 9: format 2 of job state. Level 10: replications, and commands for jobs.
 /// Level 11: the origin of preferred leaders. Level 12: tiered storage. Level 13: the rules for lost log tails.
 /// Level 14: a tier's manifests record their earlier writers. Level 15: the catalog of the tiers records their commits.
-/// Level 16: manifests list their garbage.
+/// Level 16: manifests list their garbage. Level 17: the formats and the defaults of release 0.3.0.
 pub const OTTLA_VERSION: &str = crate::image::OTTLA_VERSION;
 
 /// The feature that switches share groups on. Level 2 adds their dead-letter queues.
@@ -39,7 +39,7 @@ pub const FEATURES: &[(&str, i16, i16)] = &[
     (GROUP_VERSION, 0, 1),
     ("kraft.version", 0, 0),
     ("metadata.version", 7, 33),
-    (OTTLA_VERSION, 0, 16),
+    (OTTLA_VERSION, 0, 17),
     (SHARE_VERSION, 0, 2),
     (STREAMS_VERSION, 0, 1),
     (TRANSACTION_VERSION, 0, 2),

@@ -231,6 +231,8 @@ pub struct DescribeConfigsResourceResult {
     pub value: Option<Str>,
     /// `ReadOnly`, v0+.
     pub read_only: bool,
+    /// `IsDefault`, v0, ignorable.
+    pub is_default: bool,
     /// `ConfigSource`, v1+, ignorable.
     pub config_source: i8,
     /// `IsSensitive`, v0+.
@@ -251,6 +253,7 @@ impl Default for DescribeConfigsResourceResult {
             name: Str::EMPTY,
             value: Some(Str::EMPTY),
             read_only: false,
+            is_default: false,
             config_source: -1,
             is_sensitive: false,
             synonyms: Vec::new(),
@@ -261,44 +264,25 @@ impl Default for DescribeConfigsResourceResult {
     }
 }
 
-impl DescribeConfigsResourceResult {
-    /// `IsDefault`, v0, ignorable.
-    #[must_use]
-    pub fn is_default(&self) -> bool {
-        self.unknown_tags.kept(false)
-    }
-
-    /// Sets [`Self::is_default`].
-    pub fn set_is_default(&mut self, value: bool) {
-        self.unknown_tags.keep(value, &false);
-    }
-}
-
 impl Message for DescribeConfigsResourceResult {
     fn decode(r: &mut Reader, v: i16) -> Result<Self, DecodeError> {
         let flexible = v >= 4;
-        let name = r.string(flexible)?;
-        let value = r.opt_string(flexible, true)?;
-        let read_only = r.bool()?;
-        let is_default = if v <= 0 { r.bool()? } else { false };
-        let config_source = if v >= 1 { r.i8()? } else { -1 };
-        let is_sensitive = r.bool()?;
-        let synonyms =
-            if v >= 1 { r.array(flexible, 4, |r| DescribeConfigsSynonym::decode(r, v))? } else { Vec::new() };
-        let config_type = if v >= 3 { r.i8()? } else { 0 };
-        let documentation = if v >= 3 { r.opt_string(flexible, true)? } else { Some(Str::EMPTY) };
         let mut m = Self {
-            name,
-            value,
-            read_only,
-            config_source,
-            is_sensitive,
-            synonyms,
-            config_type,
-            documentation,
+            name: r.string(flexible)?,
+            value: r.opt_string(flexible, true)?,
+            read_only: r.bool()?,
+            is_default: if v <= 0 { r.bool()? } else { false },
+            config_source: if v >= 1 { r.i8()? } else { -1 },
+            is_sensitive: r.bool()?,
+            synonyms: if v >= 1 {
+                r.array(flexible, 4, |r| DescribeConfigsSynonym::decode(r, v))?
+            } else {
+                Vec::new()
+            },
+            config_type: if v >= 3 { r.i8()? } else { 0 },
+            documentation: if v >= 3 { r.opt_string(flexible, true)? } else { Some(Str::EMPTY) },
             unknown_tags: UnknownTags::default(),
         };
-        m.set_is_default(is_default);
         if flexible {
             r.unknown_tags(&mut m.unknown_tags)?;
         }
@@ -311,7 +295,7 @@ impl Message for DescribeConfigsResourceResult {
         w.opt_string(flexible, self.value.as_ref());
         w.bool(self.read_only);
         if v <= 0 {
-            w.bool(self.is_default());
+            w.bool(self.is_default);
         }
         if v >= 1 {
             w.i8(self.config_source);

@@ -117,6 +117,8 @@ pub struct ListOffsetsPartition {
     pub current_leader_epoch: i32,
     /// `Timestamp`, v0+.
     pub timestamp: i64,
+    /// `MaxNumOffsets`, v0, ignorable.
+    pub max_num_offsets: i32,
     /// Tagged fields of later versions.
     pub unknown_tags: UnknownTags,
 }
@@ -127,34 +129,22 @@ impl Default for ListOffsetsPartition {
             partition_index: 0,
             current_leader_epoch: -1,
             timestamp: 0,
+            max_num_offsets: 1,
             unknown_tags: UnknownTags::default(),
         }
-    }
-}
-
-impl ListOffsetsPartition {
-    /// `MaxNumOffsets`, v0, ignorable.
-    #[must_use]
-    pub fn max_num_offsets(&self) -> i32 {
-        self.unknown_tags.kept(1)
-    }
-
-    /// Sets [`Self::max_num_offsets`].
-    pub fn set_max_num_offsets(&mut self, value: i32) {
-        self.unknown_tags.keep(value, &1);
     }
 }
 
 impl Message for ListOffsetsPartition {
     fn decode(r: &mut Reader, v: i16) -> Result<Self, DecodeError> {
         let flexible = v >= 6;
-        let partition_index = r.i32()?;
-        let current_leader_epoch = if v >= 4 { r.i32()? } else { -1 };
-        let timestamp = r.i64()?;
-        let max_num_offsets = if v <= 0 { r.i32()? } else { 1 };
-        let mut m =
-            Self { partition_index, current_leader_epoch, timestamp, unknown_tags: UnknownTags::default() };
-        m.set_max_num_offsets(max_num_offsets);
+        let mut m = Self {
+            partition_index: r.i32()?,
+            current_leader_epoch: if v >= 4 { r.i32()? } else { -1 },
+            timestamp: r.i64()?,
+            max_num_offsets: if v <= 0 { r.i32()? } else { 1 },
+            unknown_tags: UnknownTags::default(),
+        };
         if flexible {
             r.unknown_tags(&mut m.unknown_tags)?;
         }
@@ -169,7 +159,7 @@ impl Message for ListOffsetsPartition {
         }
         w.i64(self.timestamp);
         if v <= 0 {
-            w.i32(self.max_num_offsets());
+            w.i32(self.max_num_offsets);
         }
         if flexible {
             w.tags(0, &self.unknown_tags).finish();
@@ -264,6 +254,8 @@ pub struct ListOffsetsPartitionResponse {
     pub partition_index: i32,
     /// `ErrorCode`, v0+.
     pub error_code: i16,
+    /// `OldStyleOffsets`, v0.
+    pub old_style_offsets: Vec<i64>,
     /// `Timestamp`, v1+.
     pub timestamp: i64,
     /// `Offset`, v1+.
@@ -279,6 +271,7 @@ impl Default for ListOffsetsPartitionResponse {
         Self {
             partition_index: 0,
             error_code: 0,
+            old_style_offsets: Vec::new(),
             timestamp: -1,
             offset: -1,
             leader_epoch: -1,
@@ -287,37 +280,18 @@ impl Default for ListOffsetsPartitionResponse {
     }
 }
 
-impl ListOffsetsPartitionResponse {
-    /// `OldStyleOffsets`, v0.
-    #[must_use]
-    pub fn old_style_offsets(&self) -> Vec<i64> {
-        self.unknown_tags.kept(Vec::new())
-    }
-
-    /// Sets [`Self::old_style_offsets`].
-    pub fn set_old_style_offsets(&mut self, value: Vec<i64>) {
-        self.unknown_tags.keep(value, &Vec::new());
-    }
-}
-
 impl Message for ListOffsetsPartitionResponse {
     fn decode(r: &mut Reader, v: i16) -> Result<Self, DecodeError> {
         let flexible = v >= 6;
-        let partition_index = r.i32()?;
-        let error_code = r.i16()?;
-        let old_style_offsets = if v <= 0 { r.array(flexible, 8, Reader::i64)? } else { Vec::new() };
-        let timestamp = if v >= 1 { r.i64()? } else { -1 };
-        let offset = if v >= 1 { r.i64()? } else { -1 };
-        let leader_epoch = if v >= 4 { r.i32()? } else { -1 };
         let mut m = Self {
-            partition_index,
-            error_code,
-            timestamp,
-            offset,
-            leader_epoch,
+            partition_index: r.i32()?,
+            error_code: r.i16()?,
+            old_style_offsets: if v <= 0 { r.array(flexible, 8, Reader::i64)? } else { Vec::new() },
+            timestamp: if v >= 1 { r.i64()? } else { -1 },
+            offset: if v >= 1 { r.i64()? } else { -1 },
+            leader_epoch: if v >= 4 { r.i32()? } else { -1 },
             unknown_tags: UnknownTags::default(),
         };
-        m.set_old_style_offsets(old_style_offsets);
         if flexible {
             r.unknown_tags(&mut m.unknown_tags)?;
         }
@@ -329,9 +303,9 @@ impl Message for ListOffsetsPartitionResponse {
         w.i32(self.partition_index);
         w.i16(self.error_code);
         if v <= 0 {
-            w.array(flexible, &self.old_style_offsets(), |w, x| w.i64(*x));
+            w.array(flexible, &self.old_style_offsets, |w, x| w.i64(*x));
         } else {
-            w.lacks(!self.old_style_offsets().is_empty(), "OldStyleOffsets");
+            w.lacks(!self.old_style_offsets.is_empty(), "OldStyleOffsets");
         }
         if v >= 1 {
             w.i64(self.timestamp);

@@ -327,8 +327,6 @@ pub mod messages {
     pub use super::write_share_group_state::WriteShareGroupStateResponse;
     pub use super::write_txn_markers::WriteTxnMarkersRequest;
     pub use super::write_txn_markers::WriteTxnMarkersResponse;
-    #[expect(deprecated, reason = "the aliases belong here too")]
-    pub use crate::peer_greet::{PeerGreetRequest, PeerGreetResponse};
 }
 
 /// Calls the macro `$then` with `module, Request, Response;` for every API, in order of name.

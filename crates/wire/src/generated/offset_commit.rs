@@ -153,6 +153,8 @@ pub struct OffsetCommitRequestPartition {
     pub committed_offset: i64,
     /// `CommittedLeaderEpoch`, v6+, ignorable.
     pub committed_leader_epoch: i32,
+    /// `CommitTimestamp`, v1, ignorable.
+    pub commit_timestamp: i64,
     /// `CommittedMetadata`, v0+, nullable.
     pub committed_metadata: Option<Str>,
     /// Tagged fields of later versions.
@@ -165,41 +167,24 @@ impl Default for OffsetCommitRequestPartition {
             partition_index: 0,
             committed_offset: 0,
             committed_leader_epoch: -1,
+            commit_timestamp: -1,
             committed_metadata: Some(Str::EMPTY),
             unknown_tags: UnknownTags::default(),
         }
     }
 }
 
-impl OffsetCommitRequestPartition {
-    /// `CommitTimestamp`, v1, ignorable.
-    #[must_use]
-    pub fn commit_timestamp(&self) -> i64 {
-        self.unknown_tags.kept(-1)
-    }
-
-    /// Sets [`Self::commit_timestamp`].
-    pub fn set_commit_timestamp(&mut self, value: i64) {
-        self.unknown_tags.keep(value, &-1);
-    }
-}
-
 impl Message for OffsetCommitRequestPartition {
     fn decode(r: &mut Reader, v: i16) -> Result<Self, DecodeError> {
         let flexible = v >= 8;
-        let partition_index = r.i32()?;
-        let committed_offset = r.i64()?;
-        let committed_leader_epoch = if v >= 6 { r.i32()? } else { -1 };
-        let commit_timestamp = if v == 1 { r.i64()? } else { -1 };
-        let committed_metadata = r.opt_string(flexible, true)?;
         let mut m = Self {
-            partition_index,
-            committed_offset,
-            committed_leader_epoch,
-            committed_metadata,
+            partition_index: r.i32()?,
+            committed_offset: r.i64()?,
+            committed_leader_epoch: if v >= 6 { r.i32()? } else { -1 },
+            commit_timestamp: if v == 1 { r.i64()? } else { -1 },
+            committed_metadata: r.opt_string(flexible, true)?,
             unknown_tags: UnknownTags::default(),
         };
-        m.set_commit_timestamp(commit_timestamp);
         if flexible {
             r.unknown_tags(&mut m.unknown_tags)?;
         }
@@ -214,7 +199,7 @@ impl Message for OffsetCommitRequestPartition {
             w.i32(self.committed_leader_epoch);
         }
         if v == 1 {
-            w.i64(self.commit_timestamp());
+            w.i64(self.commit_timestamp);
         }
         w.opt_string(flexible, self.committed_metadata.as_ref());
         if flexible {

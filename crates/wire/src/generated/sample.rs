@@ -1810,19 +1810,18 @@ mod describe_configs {
     impl Sample for DescribeConfigsResourceResult {
         fn sample(s: &mut Sampler, v: i16) -> Self {
             let flexible = v >= 4;
-            let mut m = Self {
+            Self {
                 name: s.string(),
                 value: s.opt(true, |s| s.string()),
                 read_only: s.bool(),
+                is_default: if v <= 0 { s.bool() } else { false },
                 config_source: if v >= 1 { s.i8() } else { -1 },
                 is_sensitive: s.bool(),
                 synonyms: if v >= 1 { s.array(|s| DescribeConfigsSynonym::sample(s, v)) } else { Vec::new() },
                 config_type: if v >= 3 { s.i8() } else { 0 },
                 documentation: if v >= 3 { s.opt(true, |s| s.string()) } else { Some(Str::EMPTY) },
                 unknown_tags: s.tags(flexible, 0),
-            };
-            m.set_is_default(if v <= 0 { s.bool() } else { false });
-            m
+            }
         }
     }
     impl Sample for DescribeConfigsSynonym {
@@ -3516,14 +3515,13 @@ mod list_offsets {
     impl Sample for ListOffsetsPartition {
         fn sample(s: &mut Sampler, v: i16) -> Self {
             let flexible = v >= 6;
-            let mut m = Self {
+            Self {
                 partition_index: s.i32(),
                 current_leader_epoch: if v >= 4 { s.i32() } else { -1 },
                 timestamp: s.i64(),
+                max_num_offsets: if v <= 0 { s.i32() } else { 1 },
                 unknown_tags: s.tags(flexible, 0),
-            };
-            m.set_max_num_offsets(if v <= 0 { s.i32() } else { 1 });
-            m
+            }
         }
     }
     impl Sample for ListOffsetsResponse {
@@ -3549,16 +3547,15 @@ mod list_offsets {
     impl Sample for ListOffsetsPartitionResponse {
         fn sample(s: &mut Sampler, v: i16) -> Self {
             let flexible = v >= 6;
-            let mut m = Self {
+            Self {
                 partition_index: s.i32(),
                 error_code: s.i16(),
+                old_style_offsets: if v <= 0 { s.array(|s| s.i64()) } else { Vec::new() },
                 timestamp: if v >= 1 { s.i64() } else { -1 },
                 offset: if v >= 1 { s.i64() } else { -1 },
                 leader_epoch: if v >= 4 { s.i32() } else { -1 },
                 unknown_tags: s.tags(flexible, 0),
-            };
-            m.set_old_style_offsets(if v <= 0 { s.array(|s| s.i64()) } else { Vec::new() });
-            m
+            }
         }
     }
 }
@@ -3768,15 +3765,14 @@ mod offset_commit {
     impl Sample for OffsetCommitRequestPartition {
         fn sample(s: &mut Sampler, v: i16) -> Self {
             let flexible = v >= 8;
-            let mut m = Self {
+            Self {
                 partition_index: s.i32(),
                 committed_offset: s.i64(),
                 committed_leader_epoch: if v >= 6 { s.i32() } else { -1 },
+                commit_timestamp: if v == 1 { s.i64() } else { -1 },
                 committed_metadata: s.opt(true, |s| s.string()),
                 unknown_tags: s.tags(flexible, 0),
-            };
-            m.set_commit_timestamp(if v == 1 { s.i64() } else { -1 });
-            m
+            }
         }
     }
     impl Sample for OffsetCommitResponse {

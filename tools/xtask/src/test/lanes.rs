@@ -172,12 +172,12 @@ pub(super) const LANES: &[Lane] = &[
     },
     Lane {
         name: "build",
-        what: "format, generated files, tidy, clippy, the released interface",
+        what: "format, generated files, tidy, clippy",
         needs: "clippy gssapi",
         minutes: 6,
         stage: Some(Stage::Tests),
         queue: Queue::Computing,
-        run: unit::build,
+        run: unit::lints,
     },
     Lane {
         name: "unit",

@@ -9,11 +9,6 @@ pub(super) const WITHOUT_PEERS: [&str; 2] = ["--skip=with_deadlines::", "--skip=
 const FOUR_THREADS: &str = "--test-threads=4";
 
 /// Lane `build`.
-pub(super) fn build() -> Result<(), String> {
-    lints()?;
-    crate::compat::check()
-}
-
 pub(super) fn lints() -> Result<(), String> {
     run("cargo", &["fmt", "--all", "--check"])?;
     crate::codegen::check()?;

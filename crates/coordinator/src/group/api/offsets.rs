@@ -92,7 +92,7 @@ fn commit_partition(partition: &OffsetCommitRequestPartition) -> CommitPartition
         offset: EndOffset(partition.committed_offset),
         leader_epoch: crate::group::committed_epoch(epoch),
         metadata: Label::from(partition.committed_metadata.as_deref().unwrap_or_default()),
-        timestamp: (partition.commit_timestamp() >= 0).then_some(Timestamp(partition.commit_timestamp())),
+        timestamp: (partition.commit_timestamp >= 0).then_some(Timestamp(partition.commit_timestamp)),
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::super::layout::{Module, Struct, When};
 use super::super::names;
-use super::{accessor, coded, condition, flexible_binding, flexible_word, names_version, value};
+use super::{coded, condition, flexible_binding, flexible_word, names_version, value};
 use schema::{Field, Type};
 use std::fmt::Write as _;
 
@@ -16,15 +16,8 @@ pub(super) fn function(laid: &Struct, module: &Module) -> String {
     let mut literal = String::from("Self {");
     for field in coded(laid) {
         let (name, value) = (names::field(&field.name), field_value(field, laid, module));
-        if accessor(laid).is_none() {
-            let _ = write!(literal, "{name}: {value},");
-        } else {
-            let _ = write!(body, "let {name} = {value};");
-            literal.extend((!field.accessor).then(|| name + ","));
-        }
+        let _ = write!(literal, "{name}: {value},");
     }
-    let set =
-        accessor(laid).map(|field| format!("m.set_{0}({0});", names::field(&field.name))).unwrap_or_default();
     if flexible == When::Never {
         let _ = write!(body, "Ok({literal} }})");
     } else {
@@ -33,8 +26,7 @@ pub(super) fn function(laid: &Struct, module: &Module) -> String {
             When::If(_) => format!("if flexible {{ {read} }}"),
             When::Always | When::Never => read,
         };
-        let _ =
-            write!(body, "let mut m = {literal} unknown_tags: UnknownTags::default() }}; {set} {read} Ok(m)");
+        let _ = write!(body, "let mut m = {literal} unknown_tags: UnknownTags::default() }}; {read} Ok(m)");
     }
     let v = if names_version(&body) { "v" } else { "_v" };
     format!("fn decode(r: &mut Reader, {v}: i16) -> Result<Self, DecodeError> {{ {body} }}\n")

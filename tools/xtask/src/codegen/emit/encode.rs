@@ -49,7 +49,7 @@ fn field_lines(field: &Field, laid: &Struct) -> String {
 }
 
 fn write_present(field: &Field, laid: &Struct) -> String {
-    let name = value::access(field);
+    let name = super::super::names::field(&field.name);
     let null = format!("self.{name}.is_none()");
     let check = match field.nullable.map(|versions| laid.when(versions)) {
         Some(When::If(condition)) => {
@@ -103,7 +103,7 @@ fn tags(laid: &Struct) -> String {
 /// The statement that writes a field which is there.
 fn write(field: &Field, laid: &Struct) -> String {
     let f = if field.legacy { "false" } else { flexible_word(laid) };
-    let name = value::access(field);
+    let name = super::super::names::field(&field.name);
     match (&field.ty, value::is_option(field)) {
         (Type::Fixed(fixed), _) => format!("w.{}(self.{name});", value::method(*fixed)),
         (Type::String, false) => format!("w.string({f}, &self.{name});"),

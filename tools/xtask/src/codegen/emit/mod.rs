@@ -36,8 +36,7 @@ pub(crate) fn index(modules: &[&str], files: &[(&str, &Module)]) -> String {
             }
         }
     }
-    out.push_str("#[expect(deprecated, reason = \"the aliases belong here too\")]\n");
-    out.push_str("pub use crate::peer_greet::{PeerGreetRequest, PeerGreetResponse};\n}\n");
+    out.push_str("}\n");
     let lists = lists(files);
     out.push_str(&list_macro(
         "with_requests",
@@ -154,10 +153,10 @@ fn structure(laid: &Struct, module: &Module) -> String {
     let mut out = String::new();
     let name = &laid.name;
     let _ = writeln!(out, "\n/// {}", struct_doc(laid));
-    let trivial = laid.fields.iter().filter(|field| !field.accessor).all(value::is_trivial_default);
+    let trivial = laid.fields.iter().all(value::is_trivial_default);
     let derive_default = if trivial { "Default, " } else { "" };
     let _ = writeln!(out, "#[derive(Clone, Debug, {derive_default}PartialEq)]\npub struct {name} {{");
-    for field in members(laid) {
+    for field in coded(laid) {
         let _ = writeln!(
             out,
             "/// {}\npub {}: {},",
@@ -173,7 +172,6 @@ fn structure(laid: &Struct, module: &Module) -> String {
     if !trivial {
         out.push_str(&default_impl(laid));
     }
-    out.extend(accessor(laid).map(|field| accessor_impl(laid, field)));
     let _ = writeln!(out, "\nimpl Message for {name} {{");
     out.push_str(&decode::function(laid, module));
     out.push('\n');
@@ -188,29 +186,9 @@ fn coded(laid: &Struct) -> impl Iterator<Item = &Field> {
     laid.fields.iter().filter(|field| laid.when(field.versions) != When::Never)
 }
 
-/// Those that are fields of the Rust struct.
-fn members(laid: &Struct) -> impl Iterator<Item = &Field> {
-    coded(laid).filter(|field| !field.accessor)
-}
-
-/// The one that has methods instead.
-fn accessor(laid: &Struct) -> Option<&Field> {
-    coded(laid).find(|field| field.accessor)
-}
-
-fn accessor_impl(laid: &Struct, field: &Field) -> String {
-    let (name, ty, default) = (names::field(&field.name), value::rust_type(field), value::default(field));
-    format!(
-        "\nimpl {} {{\n/// {}\n#[must_use]\npub fn {name}(&self) -> {ty} {{ self.unknown_tags.kept({default}) }}\n\n\
-         /// Sets [`Self::{name}`].\npub fn set_{name}(&mut self, value: {ty}) {{ self.unknown_tags.keep(value, &{default}); }}\n}}\n",
-        laid.name,
-        field_doc(field)
-    )
-}
-
 fn default_impl(laid: &Struct) -> String {
     let mut out = format!("\nimpl Default for {} {{ fn default() -> Self {{ Self {{", laid.name);
-    for field in members(laid) {
+    for field in coded(laid) {
         let _ = write!(out, "{}: {},", names::field(&field.name), value::default(field));
     }
     if laid.when_flexible() != When::Never {

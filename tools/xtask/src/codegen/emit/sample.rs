@@ -2,7 +2,7 @@
 
 use super::super::layout::{Module, Struct, When};
 use super::super::names;
-use super::{accessor, coded, condition, flexible_binding, flexible_word, members, names_version, value};
+use super::{coded, condition, flexible_binding, flexible_word, names_version, value};
 use schema::{Field, Type};
 use std::fmt::Write as _;
 
@@ -50,7 +50,7 @@ fn uses(module: &Module) -> String {
 
 fn implementation(laid: &Struct) -> String {
     let mut literal = String::new();
-    for field in members(laid) {
+    for field in coded(laid) {
         let _ = write!(literal, "{}: {},", names::field(&field.name), field_value(field, laid));
     }
     if laid.when_flexible() != When::Never {
@@ -58,13 +58,7 @@ fn implementation(laid: &Struct) -> String {
         let _ = write!(literal, "unknown_tags: s.tags({}, {}),", flexible_word(laid), tags.unwrap_or(0));
     }
     let s = if literal.is_empty() { "_s" } else { "s" };
-    let literal = match accessor(laid) {
-        None => format!("Self {{ {literal} }}"),
-        Some(field) => {
-            let (name, value) = (names::field(&field.name), field_value(field, laid));
-            format!("let mut m = Self {{ {literal} }}; m.set_{name}({value}); m")
-        }
-    };
+    let literal = format!("Self {{ {literal} }}");
     let binding = if names_flexible(&literal) { flexible_binding(laid) } else { String::new() };
     let v = if names_version(&literal) || names_version(&binding) { "v" } else { "_v" };
     format!(

@@ -70,14 +70,9 @@ pub(super) fn default(field: &Field) -> String {
     if is_option(field) { format!("Some({plain})") } else { plain }
 }
 
-/// What follows `self.` to get the value of the field.
-pub(super) fn access(field: &Field) -> String {
-    super::super::names::field(&field.name) + if field.accessor { "()" } else { "" }
-}
-
 /// The condition that the field differs from its default.
 pub(super) fn differs(field: &Field) -> String {
-    let name = access(field);
+    let name = super::super::names::field(&field.name);
     if is_null_default(field) {
         return format!("self.{name}.is_some()");
     }
