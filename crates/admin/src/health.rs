@@ -228,7 +228,8 @@ pub fn of_metadata(
     let single = (
         "replicas",
         "Partitions with a single replica",
-        "Add replicas with `ottla topic alter TOPIC --replication-factor N`",
+        "`ottla config set --brokers default.replication.factor=3` raises all topics that were created without a factor, \
+         which can triple their disk use. For the others, use `ottla topic alter TOPIC --replication-factor 3`",
     );
     findings.extend(partitions(Severity::Warning, single, &|one| {
         one.replicas.len() == 1 && cluster.brokers.len() > 1

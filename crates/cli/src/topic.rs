@@ -44,7 +44,7 @@ pub(crate) struct Create {
     /// The number of partitions. Default: the cluster's num.partitions.
     #[arg(short, long, value_name = "N")]
     partitions: Option<i32>,
-    /// The replication factor. Default: the cluster's default.replication.factor.
+    /// The replication factor. Default: the cluster's default.replication.factor, which is 3, as far as there are brokers.
     #[arg(short, long, value_name = "N")]
     replication_factor: Option<i16>,
     /// A topic config, such as retention.ms=86400000. May be repeated.

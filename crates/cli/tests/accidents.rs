@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::path::PathBuf;
 use std::process::Command;
 
+const MICROSECONDS_UNTIL_2026: i64 = 1_767_225_600_000_000;
 const METADATA: &str = "__cluster_metadata-0";
 
 struct Node {
@@ -274,7 +275,7 @@ fn whichever_entry_of_the_metadata_is_damaged_all_records_are_read_and_new_ones_
         (node.entry_with("FeatureLevel"), ""),
         (node.entry_with("RegisterBroker"), ""),
         (node.entry_with(r#"name: "t", id"#), "topic t is adopted"),
-        (node.entry_with("ProducerIds"), "producer ids continue at 1001000"),
+        (node.entry_with("ProducerIds"), "producer ids continue at "),
         (node.entry_with("term="), "partition t-1 is adopted"),
     ];
     for (offset, text) in cases {
@@ -287,7 +288,11 @@ fn whichever_entry_of_the_metadata_is_damaged_all_records_are_read_and_new_ones_
         );
         node.says("storage verify data", 4, &format!("{METADATA}: offset {offset}: "));
         node.says("storage repair data --dry-run", 0, text);
-        node.says("storage repair data", 0, text);
+        let repaired = node.says("storage repair data", 0, text);
+        if text.starts_with("producer ids") {
+            let next = repaired.split_once(text).unwrap().1.split(|sign: char| !sign.is_ascii_digit()).next();
+            assert!(next.unwrap().parse::<i64>().unwrap() > MICROSECONDS_UNTIL_2026, "{repaired}");
+        }
         node.says("storage verify data", 0, "damage: 0");
         node.start();
         node.produce("t", 20..30);

@@ -6,7 +6,7 @@
 use crate::acl::AclSet;
 use crate::config::{Durability, Layers, Overrides, ResourceKind, TopicConfig, sets_durability};
 use crate::delegation::DelegationTokens;
-use crate::partition::PartitionState;
+use crate::partition::{MinIsr, PartitionState};
 use crate::quota::Quotas;
 use crate::record::{Record, Registration, Resource};
 use crate::scram::ScramUsers;
@@ -29,12 +29,42 @@ pub struct Topic {
     pub name: Arc<str>,
     /// Its identity.
     pub id: TopicId,
-    /// True when the topic was created without a replication factor.
-    pub implicit_factor: bool,
+    /// What decides its replication factor.
+    pub factor_source: FactorSource,
     /// The deleted topic whose files it began with.
     pub restored_from: Option<TopicId>,
     /// Its partitions, by number; each is shared between images until it changes.
     pub partitions: Vec<Arc<PartitionState>>,
+}
+
+/// What decides the replication factor of a topic.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FactorSource {
+    /// A user has chosen the factor or the replicas.
+    Explicit,
+    /// `default.replication.factor`, or the key of an internal topic. The topic grows to that as brokers join.
+    Default,
+    /// The same for a topic from before level 17. While `default.replication.factor` is not set, its target stays 1, so that
+    /// an upgrade does not triple the disk use (E23).
+    FormerDefault,
+}
+
+impl FactorSource {
+    /// The source for a topic that is created now.
+    #[must_use]
+    pub fn of_new_topic(image: &Image, is_implicit: bool) -> Self {
+        match (is_implicit, image.has_level_17()) {
+            (false, _) => Self::Explicit,
+            (true, true) => Self::Default,
+            (true, false) => Self::FormerDefault,
+        }
+    }
+
+    /// Whether the topic was created without a replication factor.
+    #[must_use]
+    pub fn is_implicit(self) -> bool {
+        self != Self::Explicit
+    }
 }
 
 /// A topic as it was when it was deleted.
@@ -282,12 +312,21 @@ impl Image {
         self.feature_level(OTTLA_VERSION) >= LEVEL_17
     }
 
+    /// The minimum ISR of topics for which no setting has one.
+    #[must_use]
+    pub fn default_min_isr(&self) -> MinIsr {
+        if self.has_level_17() { MinIsr::Automatic } else { MinIsr::Fixed(1) }
+    }
+
     /// The settings of a topic as `broker` with these fixed settings sees them.
     #[must_use]
     pub fn topic_config(&self, name: &str, broker: BrokerId, fixed: &Overrides) -> TopicConfig {
         let none = Overrides::new();
         let own = self.overrides(ResourceKind::Topic, name).map_or(&none, |set| set);
-        let mut config = self.with_layers(broker, fixed, |layers| TopicConfig::resolve(layers, own));
+        let mut config = self.with_layers(broker, fixed, |layers| TopicConfig {
+            min_isr: layers.min_isr(own).unwrap_or_else(|| self.default_min_isr()),
+            ..TopicConfig::resolve(layers, own)
+        });
         if config.durability == Durability::Replicated && !sets_durability(own) {
             config.durability = self.default_durability(broker, fixed);
         }
@@ -316,9 +355,11 @@ impl Image {
     /// was decided before a later record removed that.
     pub fn replay(&mut self, record: &Record, delta: &mut Delta) {
         match record {
-            &Record::Topic { ref name, id, implicit_factor, restored_from } => {
-                let (name, partitions) = (name.clone(), Vec::new());
-                self.replay_topic(Topic { name, id, implicit_factor, restored_from, partitions }, delta);
+            &Record::Topic { ref name, id, factor_source, restored_from } => {
+                let name = name.clone();
+                let partitions =
+                    self.topic_by_id(id).map(|topic| topic.partitions.clone()).unwrap_or_default();
+                self.replay_topic(Topic { name, id, factor_source, restored_from, partitions }, delta);
             }
             Record::Partition { topic, index, state } => self.replay_partition(*topic, *index, state, delta),
             Record::RemoveTopic { id } => self.replay_remove_topic(*id, delta),
@@ -511,8 +552,8 @@ impl Delta {
 }
 
 fn topic_records(topic: &Topic) -> impl Iterator<Item = Record> + '_ {
-    let &Topic { ref name, id, implicit_factor, restored_from, .. } = topic;
-    let head = Record::Topic { name: name.clone(), id, implicit_factor, restored_from };
+    let &Topic { ref name, id, factor_source, restored_from, .. } = topic;
+    let head = Record::Topic { name: name.clone(), id, factor_source, restored_from };
     let partition = |(index, state): (usize, &Arc<PartitionState>)| Record::Partition {
         topic: topic.id,
         index: PartitionIndex(i32::try_from(index).unwrap_or(i32::MAX)),

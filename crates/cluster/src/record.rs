@@ -72,14 +72,14 @@ impl Registration {
 /// A change of the metadata, in the order of the log. The records of a decision are applied together or not at all.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Record {
-    /// A topic exists. Its partitions follow.
+    /// A topic exists. The partitions of a new one follow, and an existing one keeps its own.
     Topic {
         /// Its name.
         name: Arc<str>,
         /// Its identity.
         id: TopicId,
-        /// True when the topic was created without a replication factor: the planner raises it as brokers join.
-        implicit_factor: bool,
+        /// What decides its replication factor.
+        factor_source: crate::FactorSource,
         /// The deleted topic whose files it begins with.
         restored_from: Option<TopicId>,
     },

@@ -4,6 +4,7 @@
 //! does not know, or does not act on, stops the reader: a node that cannot apply committed metadata must not
 //! go on (rule E1).
 
+use crate::FactorSource;
 use crate::acl::{Acl, Operation, PatternType, Permission, ResourceType};
 use crate::config::{RegisteredSettings, ResourceKind};
 use crate::delegation::DelegationToken;
@@ -99,8 +100,8 @@ pub fn decode_entry(entry: Bytes) -> Result<Vec<Record>, RecordError> {
 
 fn to_wire(record: &Record) -> MetadataRecord {
     match record {
-        Record::Topic { name, id, implicit_factor, restored_from } => {
-            topic_to_wire((name, *id), *implicit_factor, *restored_from).into()
+        Record::Topic { name, id, factor_source, restored_from } => {
+            topic_to_wire((name, *id), *factor_source, *restored_from).into()
         }
         Record::Partition { topic, index, state } => partition_to_wire(*topic, *index, state).into(),
         Record::RemoveTopic { id } => RemoveTopicRecord { topic_id: id.0, ..Default::default() }.into(),
@@ -166,10 +167,16 @@ fn to_wire(record: &Record) -> MetadataRecord {
 
 fn topic_to_wire(
     (name, id): (&str, TopicId),
-    implicit_factor: bool,
+    factor_source: FactorSource,
     restored_from: Option<TopicId>,
 ) -> TopicRecord {
-    let mut record = TopicRecord { name: name.into(), topic_id: id.0, implicit_factor, ..Default::default() };
+    let mut record = TopicRecord {
+        name: name.into(),
+        topic_id: id.0,
+        implicit_factor: factor_source.is_implicit(),
+        has_default_of_three: factor_source == FactorSource::Default,
+        ..Default::default()
+    };
     if let Some(deleted) = restored_from {
         record.unknown_tags.insert(RESTORED_FROM, Bytes::copy_from_slice(&deleted.0.0));
     }
@@ -244,6 +251,7 @@ fn partition_to_wire(topic: TopicId, index: PartitionIndex, state: &PartitionSta
         removing_replicas: ids(&state.removing),
         isr: ids(&state.isr),
         leader: state.leader.map_or(-1, |id| id.0),
+        successor: state.successor.map_or(-1, |id| id.0),
         leader_epoch: state.leader_epoch.0,
         partition_epoch: state.partition_epoch,
         eligible_leader_replicas: (!state.elr.is_empty()).then(|| ids(&state.elr)),
@@ -277,7 +285,11 @@ fn from_wire(record: MetadataRecord) -> Result<Record, RecordError> {
         MetadataRecord::Topic(r) => Record::Topic {
             name: r.name.as_str().into(),
             id: TopicId(r.topic_id),
-            implicit_factor: r.implicit_factor,
+            factor_source: match (r.implicit_factor, r.has_default_of_three) {
+                (false, _) => FactorSource::Explicit,
+                (true, true) => FactorSource::Default,
+                (true, false) => FactorSource::FormerDefault,
+            },
             restored_from: r.unknown_tags.as_slice().iter().find_map(|(tag, id)| {
                 Some(TopicId(base::Uuid(id[..].try_into().ok().filter(|_| *tag == RESTORED_FROM)?)))
             }),
@@ -343,6 +355,7 @@ fn partition_from_wire(r: PartitionRecord) -> Result<Record, RecordError> {
         isr: ids(r.isr),
         elr: ids(r.eligible_leader_replicas.unwrap_or_default()),
         leader: Some(BrokerId(r.leader)).filter(|id| id.0 >= 0),
+        successor: Some(BrokerId(r.successor)).filter(|id| id.0 >= 0),
         leader_epoch: LeaderEpoch(r.leader_epoch),
         partition_epoch: r.partition_epoch,
     };
@@ -493,7 +506,7 @@ mod tests {
             Record::Topic {
                 name: "t".into(),
                 id,
-                implicit_factor: true,
+                factor_source: FactorSource::Default,
                 restored_from: Some(TopicId(Uuid([8; 16])))
             },
             Record::Partition { topic: id, index: PartitionIndex(0), state },

@@ -83,7 +83,7 @@ fn shares(image: &Image, facts: &Facts) -> BTreeMap<BrokerId, Share> {
                 }
                 share.out_of_sync += usize::from(!is_in_sync);
                 share.moving += usize::from(state.removing.contains(id));
-                share.stop_refuses += usize::from(is_in_sync && state.isr.len() <= min_isr);
+                share.stop_refuses += usize::from(is_in_sync && state.isr.len() <= min_isr.of(state));
             }
         }
     }

@@ -4,6 +4,7 @@ use crate::brokers::Share;
 use crate::overview::Layout;
 use base::{BrokerId, TopicId};
 use cluster::config::{ResourceKind, TopicConfig};
+use cluster::partition::MinIsr;
 use cluster::{Image, PartitionState, Topic};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, OnceLock};
@@ -11,7 +12,7 @@ use std::sync::{Arc, OnceLock};
 /// What follows from the settings of a topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct TopicFacts {
-    pub(crate) min_isr: usize,
+    pub(crate) min_isr: MinIsr,
     /// How long records are kept, in milliseconds; `None` for ever.
     pub(crate) kept_ms: Option<u64>,
     pub(crate) is_compacted: bool,
@@ -21,7 +22,7 @@ impl From<&TopicConfig> for TopicFacts {
     fn from(config: &TopicConfig) -> Self {
         let is_deleted = config.cleanup.delete;
         Self {
-            min_isr: config.min_insync_replicas as usize,
+            min_isr: config.min_isr,
             kept_ms: config.retention.filter(|_| is_deleted).map(|span| span.as_millis()),
             is_compacted: config.cleanup.compact,
         }
@@ -36,7 +37,7 @@ impl TopicFacts {
 
     /// The in-sync replicas that a write needs. As in the broker, these are never more than the partition has replicas.
     pub(crate) fn required(self, state: &PartitionState) -> usize {
-        self.min_isr.min(state.replicas.len())
+        self.min_isr.required(state)
     }
 }
 

@@ -320,7 +320,7 @@ fn add_partitions<C: Cluster>(
         .iter()
         .map(|topic| {
             let facts = facts.of(&topic.name);
-            topic.partitions.iter().map(|state| facts.required(state)).min().unwrap_or(facts.min_isr)
+            topic.partitions.iter().map(|state| facts.required(state)).min().unwrap_or(1)
         })
         .collect();
     body["width"] = layout.width.into();

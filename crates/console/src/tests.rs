@@ -157,12 +157,18 @@ impl Fake {
         for (name, number) in [("orders", 1), ("secret", 2)] {
             let id = TopicId(Uuid::random([number; 16]));
             image.replay(
-                &Record::Topic { name: name.into(), id, implicit_factor: false, restored_from: None },
+                &Record::Topic {
+                    name: name.into(),
+                    id,
+                    factor_source: cluster::FactorSource::Explicit,
+                    restored_from: None,
+                },
                 &mut delta,
             );
             for index in 0..2 {
                 let replicas = vec![BrokerId(index + 1), BrokerId(2 - index)];
                 let state = PartitionState {
+                    successor: None,
                     isr: replicas[..=usize::try_from(index).unwrap()].to_vec(),
                     leader: Some(replicas[0]),
                     replicas,

@@ -249,13 +249,23 @@ impl<N: Node> Pass<'_, N> {
             unchanged.retain(|key, value| theirs.explicit.get(key) == Some(value));
         }
         let unchanged = self.unchanged.get(&topic.name).unwrap_or(&theirs.explicit);
-        let followed = view.image.with_layers(view.node.config.node_id, &view.node.fixed, |layers| {
+        // A partition has additional replicas while it is reassigned.
+        let source_replicas = topic.partitions.iter().map(|it| it.replicas.len()).min().unwrap_or(0);
+        let own_replicas = view
+            .image
+            .topic(&name)
+            .and_then(|own| own.partitions.iter().map(|it| it.settled_replicas().len()).min());
+        let mut followed = view.image.with_layers(view.node.config.node_id, &view.node.fixed, |layers| {
             let is_copied = &|key: &str| link.settings.copies_config(key);
             Rules {
                 retention: link.settings.retention,
                 unchanged,
                 is_copied,
                 layers,
+                replicas: own_replicas
+                    .unwrap_or_else(|| source_replicas.min(view.image.brokers().count()))
+                    .max(1),
+                default_min_isr: view.image.default_min_isr(),
                 source_is_ottla: self.links.is_some(),
             }
             .follow(theirs, here)
@@ -277,6 +287,10 @@ impl<N: Node> Pass<'_, N> {
             origins.push(&link.source_cluster);
             own.push((MIRROR_ORIGINS_KEY, Some(origins.join(","))));
         }
+        let fewer = own_replicas.filter(|own| *own < source_replicas);
+        followed
+            .differences
+            .extend(fewer.map(|own| format!("replication factor {own} (source: {source_replicas})")));
         if !followed.differences.is_empty() {
             self.report
                 .differences
@@ -298,13 +312,14 @@ impl<N: Node> Pass<'_, N> {
             value: value.map(Into::into),
             ..CreatableTopicConfig::default()
         };
-        // A copy is as safe as its source, as far as there are brokers.
+        // A copy is at least as safe as its source, as far as there are brokers.
         let replicas = topic.partitions.iter().map(|partition| partition.replicas.len()).max().unwrap_or(0);
         let replicas = replicas.min(self.view.image.brokers().count()).max(1);
         CreatableTopic {
             name: self.name_of(topic).into(),
             num_partitions: i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX),
             replication_factor: i16::try_from(replicas).unwrap_or(i16::MAX),
+            is_factor_minimum: true,
             configs: set.into_iter().map(config).collect(),
             ..CreatableTopic::default()
         }

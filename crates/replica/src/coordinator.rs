@@ -3,7 +3,6 @@
 use crate::scan::CHUNK_BYTES;
 use crate::{Replica, Waiter};
 use base::{EndOffset, hit};
-use cluster::Leader;
 use cluster::config::TopicConfig;
 use seglog::{ReadError, ReadSlice};
 use std::sync::Arc;
@@ -60,8 +59,8 @@ impl Replica {
     /// Why it cannot.
     pub fn check_appendable(&self) -> Result<(), ErrorCode> {
         let inner = self.inner();
-        let in_sync = inner.role.leader().map(Leader::isr_len).ok_or(ErrorCode::NotLeaderOrFollower)?;
-        if in_sync < inner.min_in_sync() {
+        let leader = inner.role.leader().ok_or(ErrorCode::NotLeaderOrFollower)?;
+        if leader.isr_len() < leader.required_isr() {
             return Err(ErrorCode::NotEnoughReplicas);
         }
         Ok(())

@@ -159,8 +159,8 @@ impl Leads {
 #[derive(Debug, Default)]
 struct Progressed {
     notices: Vec<(Waiter, Notice)>,
-    /// The follower may join the in-sync replicas.
-    may_join: bool,
+    /// The follower may join the in-sync replicas, or a handover can be confirmed.
+    concerns_controller: bool,
 }
 
 impl Replica {
@@ -228,7 +228,7 @@ impl Replica {
     }
 
     fn progressed(self: &Arc<Self>, progressed: Progressed, fx: &mut Effects) {
-        if progressed.may_join {
+        if progressed.concerns_controller {
             fx.events.push(Event::Progress(vec![self.clone()]));
         }
         fx.notify(progressed.notices);
@@ -254,8 +254,9 @@ impl Replica {
         is_eligible: impl Fn(BrokerId, i64) -> bool,
     ) -> Option<PartitionChange> {
         let mut inner = self.inner();
-        let min_isr = inner.config.min_insync_replicas as usize;
+        let (min_isr, can_hand_over) = (inner.config.min_isr, inner.can_confirm_handover());
         let Role::Leads(leads) = &mut inner.role else { return None };
+        let min_isr = min_isr.of(leads.leader.state());
         leads.is_noted = false;
         leads.note_idle(now);
         let change = leads.leader.pending_proposal().or_else(|| {
@@ -265,6 +266,7 @@ impl Replica {
             join.retain(|id| demotions.admits(*id, staying, min_isr));
             leads.leader.propose(&join, &leave)
         });
+        let change = change.or_else(|| can_hand_over.then(|| leads.leader.confirm_handover())?);
         change.map(|change| PartitionChange { topic: self.topic, index: self.index, change })
     }
 
@@ -471,7 +473,7 @@ impl Inner {
         if leads.leader.broker_epoch_of(from.follower.id) == Some(from.follower.epoch) {
             leads.starts.insert(from.follower.id, from.own_start);
         }
-        progressed.may_join = leads.note(from.follower.id, now);
+        progressed.concerns_controller = leads.note(from.follower.id, now) || self.can_confirm_handover();
         progressed.notices = self.notices_if(moved);
         progressed.notices.extend(self.deletion_notices());
     }
@@ -500,7 +502,7 @@ impl Inner {
             return Progressed::default();
         }
         let moved = leads.leader.reported(from, flushed);
-        let may_join = leads.note(from.id, now);
-        Progressed { notices: self.notices_if(moved), may_join }
+        let concerns_controller = leads.note(from.id, now);
+        Progressed { notices: self.notices_if(moved), concerns_controller }
     }
 }

@@ -13,6 +13,7 @@ mod data_dir;
 mod effects;
 mod flusher;
 mod follow;
+mod handover;
 mod jobs;
 mod lead;
 mod log_start;
@@ -124,8 +125,8 @@ struct Inner {
     producers: seglog::producer::Share,
     role: Role,
     config: Arc<TopicConfig>,
-    /// How many replicas the partition has.
-    replicas: usize,
+    /// The node is about to stop.
+    is_stopping: bool,
     waiters: Waiters,
     /// Transactions that are about to write to the partition.
     verifications: verification::Verifications,
@@ -275,7 +276,7 @@ impl Replica {
             log,
             role: Role::StandsBy { epoch: LeaderEpoch::UNKNOWN, high_watermark },
             config,
-            replicas: 1,
+            is_stopping: false,
             waiters: Waiters::default(),
             verifications: verification::Verifications::default(),
             unwritten: unwritten::Unwritten::default(),
@@ -344,6 +345,7 @@ impl Replica {
         };
         let (header, mut inner) = (BatchHeader::decode(records)?, self.inner());
         inner.role.leader().ok_or_else(not_leader)?;
+        inner.check_no_handover(acks)?;
         inner.unwritten.check(&header, now.mono)?;
         let settled = if header.attributes.is_transactional() { inner.check_settled() } else { Ok(()) };
         inner
@@ -482,14 +484,9 @@ impl Inner {
         (self.notices_if(moved), self.follower_flushed(flushed))
     }
 
-    /// `min.insync.replicas`, or the number of replicas if that is lower.
-    fn min_in_sync(&self) -> usize {
-        (self.config.min_insync_replicas as usize).min(self.replicas)
-    }
-
     fn check_isr(&self, acks: Acks) -> Result<(), ProduceError> {
         let Some(leader) = self.role.leader() else { return Err(not_leader()) };
-        let needed = self.min_in_sync();
+        let needed = leader.required_isr();
         if acks == Acks::All && leader.isr_len() < needed {
             let text = format!(
                 "The size of the current ISR is {}, less than min.insync.replicas {needed}",
@@ -509,6 +506,7 @@ impl Inner {
         waiter: Waiter,
     ) -> Result<Appended, ProduceError> {
         self.allow_staging(acks == Acks::All || planted!(B38));
+        let is_handing_over = self.is_handing_over();
         let Some(leader) = self.role.leader_mut() else { return Err(not_leader()) };
         let committed = leader.high_watermark();
         let appended = self.log.append(batches, origin, leader.epoch, now);
@@ -523,7 +521,8 @@ impl Inner {
         let waits = acks == Acks::All && !is_committed;
         if waits {
             self.waiters.await_commit(appended.end, waiter);
-        } else if !is_committed {
+        } else if !is_committed && !is_handing_over {
+            // Writes with acks=0 go on during a handover, and must not delay it.
             self.acknowledged_to = self.log.end();
         }
         let is_flushed = leader.durability() == Durability::Flushed;

@@ -296,7 +296,7 @@ impl Replica {
         let mut inner = self.inner();
         let end = inner.acknowledged_to.min(inner.log.end());
         let is_alone =
-            inner.role.leader().is_some_and(|leader| leader.isr_len() == 1) && inner.min_in_sync() <= 1;
+            inner.role.leader().is_some_and(|leader| leader.isr_len() == 1 && leader.required_isr() <= 1);
         let waits = is_alone && inner.high_watermark() < end;
         if waits {
             inner.waiters.await_commit(end, waiter);
@@ -333,7 +333,7 @@ impl Replica {
         if inner.role.is_gone() {
             return None;
         }
-        let min_isr = inner.role.leader().map(|_| inner.config.min_insync_replicas as usize);
+        let min_isr = inner.role.leader().map(cluster::Leader::required_isr);
         let local = LocalPartition {
             topic: self.name.clone(),
             index: self.index,

@@ -216,7 +216,6 @@ impl Inner {
 
     /// A new leader epoch. Waiting requests fail, unless this replica was the leader and stays it.
     fn change_role(&mut self, own: BrokerId, state: &PartitionState, now: Instant) -> Vec<(Waiter, Notice)> {
-        self.replicas = state.replicas.len();
         let led = self.role.leader().is_some();
         let epoch = state.leader_epoch;
         let high_watermark = self.role.high_watermark();
@@ -283,7 +282,6 @@ impl Inner {
 
     /// The leader is the same, but the in-sync replicas may have changed.
     pub(super) fn apply_isr(&mut self, state: &PartitionState, now: Instant) -> Vec<(Waiter, Notice)> {
-        self.replicas = state.replicas.len();
         let Role::Leads(leads) = &mut self.role else { return Vec::new() };
         let moved = leads.decided(state, now);
         let mut notices = self.notices_if(moved);

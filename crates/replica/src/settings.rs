@@ -7,7 +7,7 @@ use seglog::LogConfig;
 use wire::record::TimestampType as Stamp;
 
 pub(crate) const fn rules(config: &TopicConfig) -> Rules {
-    Rules { durability: config.durability, min_isr: config.min_insync_replicas as usize }
+    Rules { durability: config.durability, min_isr: config.min_isr }
 }
 
 pub(crate) fn log_config(config: &TopicConfig, producer_expiration: Span) -> LogConfig {

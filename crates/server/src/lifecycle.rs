@@ -4,11 +4,12 @@ use crate::error::ServerError;
 use broker::loggers::NODE;
 use std::convert::Infallible;
 use std::sync::PoisonError;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc::UnboundedReceiver;
 
-/// How long a controlled shutdown may take.
+/// How long a controlled shutdown may take, besides its wait for followers.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// When the log first names the nodes that cannot be reached. Nodes that are started together need no such line.
@@ -68,14 +69,23 @@ impl Lifecycle {
     }
 
     /// Waits until the controlled shutdown is complete, its timeout is over, or a signal comes.
-    pub(crate) async fn leadership_handed_over(&mut self) -> Result<(), ServerError> {
+    pub(crate) async fn leadership_handed_over(
+        &mut self,
+        shared: &broker::Shared,
+    ) -> Result<(), ServerError> {
+        let timeout = async {
+            tokio::time::sleep(SHUTDOWN_TIMEOUT).await;
+            while shared.awaits_followers.load(Ordering::Relaxed) {
+                tokio::time::sleep(SHUTDOWN_TIMEOUT).await;
+            }
+        };
         tokio::select! {
             end = self.end.recv() => {
                 if let Some(End::Fatal(reason)) = end {
                     return Err(ServerError(reason));
                 }
             }
-            () = tokio::time::sleep(SHUTDOWN_TIMEOUT) => {
+            () = timeout => {
                 tracing::warn!(target: NODE, "no controller has found other leaders in time: ending all the same");
             }
             () = self.signals.next() => {}

@@ -149,7 +149,7 @@ pub fn run(options: Options) -> Result<(), ServerError> {
         announce(&process.announcement(boot, &node, http_addresses));
         lifecycle.ended().await?;
         node.router.send(MetadataMail::ControlledShutdown);
-        lifecycle.leadership_handed_over().await?;
+        lifecycle.leadership_handed_over(&node.shared).await?;
         accepting.shutdown().await;
         process.close();
         node.drain_for(shutdown_timeout, &mut lifecycle.signals).await

@@ -141,20 +141,11 @@ impl Cluster {
         Ok(i16::try_from(highest).ok().filter(|count| *count > 1))
     }
 
-    /// The replication factor of a topic, or the number of running brokers if that is lower and at least two.
-    pub(crate) fn available_replicas(&self, like: &str) -> Result<Option<i16>, Stop> {
-        let brokers = self.ask(async |admin| admin.describe_cluster().await)?.brokers;
-        let brokers = brokers.iter().filter(|broker| !broker.is_fenced).count();
-        Ok(self
-            .replication_factor([like])?
-            .map(|count| count.min(i16::try_from(brokers).unwrap_or(count).max(2))))
-    }
-
     /// Creates a topic, unless it exists, and waits until the metadata has it.
     pub(crate) fn create(&self, topic: NewTopic) -> Result<(), Stop> {
         const ATTEMPTS: usize = 100;
         let name = topic.name.clone();
-        match self.ask(async |admin| admin.create_topic(topic).await) {
+        match self.ask(async |admin| admin.create_derived_topic(topic).await) {
             Err(error) if error.code() != ErrorCode::TopicAlreadyExists => {
                 return Err(Stop::Retry(format!("cannot create the topic {error}")));
             }

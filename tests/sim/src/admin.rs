@@ -258,13 +258,15 @@ fn create(name: &str, history: &History, rng: &mut Rng, correlation: i32) -> (i1
     if history.has_tier {
         configs.push(config(cluster::config::TIERING_KEY, "true"));
     }
-    if history.is_of_cluster() {
+    let factor = factor.min(history.replicas());
+    let is_default = history.has_safe_defaults && (factor, min_isr) == (3, TWO);
+    if history.is_of_cluster() && !is_default {
         configs.push(config("min.insync.replicas", min_isr));
     }
     let topic = CreatableTopic {
         name: name.into(),
         num_partitions: partitions,
-        replication_factor: factor.min(history.replicas()),
+        replication_factor: if is_default { -1 } else { factor },
         configs,
         ..Default::default()
     };

@@ -93,6 +93,8 @@ pub(crate) struct History {
     loses_disks: bool,
     /// The topics of the clients are tiered.
     pub(crate) has_tier: bool,
+    /// The cluster is new, so its defaults are three replicas and a minimum ISR of two.
+    pub(crate) has_safe_defaults: bool,
     producers: BTreeSet<(i64, i16)>,
 }
 

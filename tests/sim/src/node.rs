@@ -432,10 +432,10 @@ fn cluster_settings(
     ]);
     if swarm.loses_disks() {
         // Internal topics have the same replication as the others.
-        settings.extend([
-            set("min.insync.replicas", "2".into()),
-            set("transaction.state.log.min.isr", "2".into()),
-        ]);
+        settings.insert("transaction.state.log.min.isr".into(), "2".into());
+        if crate::world::inherit::may_inherit(options.seed) || layout.replicas(options.replicas) < 3 {
+            settings.insert("min.insync.replicas".into(), "2".into());
+        }
     }
     if let Some(rack) = layout.rack_of(index) {
         settings.extend([set("broker.rack", rack), set("replica.selector.class", RACK_AWARE.into())]);

@@ -6,7 +6,7 @@ mod disaster;
 mod drive;
 mod faults;
 mod final_checks;
-mod inherit;
+pub(crate) mod inherit;
 pub(crate) mod layout;
 mod lifecycle;
 mod losses;
@@ -235,12 +235,14 @@ impl World {
             // What happens among nodes takes seconds.
             _ => u32::try_from(pace.between(10, 40)).unwrap_or(10),
         };
+        let mut history = History::new(options.nodes, replicas, swarm.loses_disks(), options.has_tier);
+        history.has_safe_defaults = !inherit::may_inherit(options.seed);
         Self {
             schedule: options.omissions.salted(rng.fork(2)),
             nodes: (0..options.nodes).map(node).collect(),
             rng: options.omissions.salted(rng.fork(3)),
             trace: Trace::new(options.keep_trace, options.is_story),
-            history: History::new(options.nodes, replicas, swarm.loses_disks(), options.has_tier),
+            history,
             schemas: Schemas::new(rng.fork(8)),
             outsider: Outsider::new(rng.fork(9)),
             store: store::Store::new(rng.fork(11)),

@@ -58,6 +58,8 @@ pub(super) struct Planned<'a> {
     /// As the run has found it.
     pub(super) stage: Stage,
     pub(super) replication_factor: Option<i16>,
+    /// Whether the user has given that factor. Otherwise it is the source's, and the cluster's default applies if it is higher.
+    pub(super) is_factor_explicit: bool,
     /// Its settings in the end.
     pub(super) settings: Overrides,
     pub(super) copied_bytes: Cell<u64>,
@@ -98,6 +100,7 @@ pub(super) async fn plan<'a>(
             token,
             stage: Stage::Missing,
             replication_factor,
+            is_factor_explicit: how.replication_factor.is_some(),
             settings,
             copied_bytes,
         };
@@ -248,14 +251,18 @@ impl Planned<'_> {
             .zip(self.replication_factor)
             .filter(|(own, factor)| factor < own && how.replication_factor.is_none())
         {
-            notes.push(format!("its replication factor is {factor} instead of {own}, for lack of brokers; `ottla topic alter` raises it"));
+            notes.push(format!("its replication factor is {factor} instead of {own}, for lack of brokers. It grows to the default as brokers join, and `ottla topic alter` raises it further"));
         }
         if let Some(factor) = self
             .replication_factor
             .filter(|factor| set.get(MIN_ISR).and_then(|least| least.parse().ok()) > Some(*factor))
         {
             notes.push(format!("{MIN_ISR} is lowered to {factor}, its replication factor"));
-            set.insert(MIN_ISR.to_owned(), factor.to_string());
+            // An explicit 1 would still apply when the topic has grown to three replicas.
+            match factor {
+                1 => set.remove(MIN_ISR),
+                _ => set.insert(MIN_ISR.to_owned(), factor.to_string()),
+            };
         }
         let open = source.open_transactions();
         if Mirroring::of(&source.explicit) == Mirroring::Copies && self.name == source.name {

@@ -53,7 +53,11 @@ pub(super) async fn prepare(run: &Run<'_>, topic: &mut Planned<'_>) -> Outcome {
                 replication_factor: topic.replication_factor,
                 configs,
             };
-            topic.id = match repeat(run, async || run.admin.create_topic(new.clone()).await).await {
+            let create = async || match topic.is_factor_explicit {
+                true => run.admin.create_topic(new.clone()).await,
+                false => run.admin.create_derived_topic(new.clone()).await,
+            };
+            topic.id = match repeat(run, create).await {
                 Err(BackupError::Admin(error)) if error.code() == ErrorCode::TopicAlreadyExists => {
                     return Err(BackupError::Refused(format!(
                         "the topic {} was created meanwhile: run the command again",

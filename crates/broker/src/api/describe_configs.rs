@@ -102,15 +102,16 @@ fn describe(
 
 fn describe_topic(cx: &ViewContext<'_>, name: &str) -> Outcome<Vec<Described>> {
     check_topic_name(name)?;
-    if cx.view.image.topic(name).is_none() {
-        let code = ErrorCode::UnknownTopicOrPartition;
-        return Err(code.into());
-    }
+    let topic = cx.view.image.topic(name).ok_or(ErrorCode::UnknownTopicOrPartition)?;
+    let default = cx.view.image.default_min_isr();
+    let min_isr = topic.partitions.iter().map(|state| default.of(state)).min().unwrap_or(1);
     let none = Overrides::new();
     let own = cx.view.image.overrides(ResourceKind::Topic, name).map_or(&none, |set| set);
-    let described = cx
-        .view
-        .with_layers(|layers| config::topic_keys().map(|key| layers.describe_topic(own, key)).collect());
+    let described = cx.view.with_layers(|layers| {
+        config::topic_keys()
+            .map(|key| layers.describe_topic(own, key).with_default_min_isr(min_isr))
+            .collect()
+    });
     Ok(without_unset_defaults(described))
 }
 

@@ -48,7 +48,7 @@ pub(super) struct ControllerState {
     pub(super) pending: VecDeque<Pending>,
     pub(super) requesters: BTreeMap<controller::Token, (Requester, Payload)>,
     next_token: controller::Token,
-    /// When a broker's session may be over.
+    /// When a broker's session or the time for a handover may be over.
     pub(super) sessions_due: Instant,
     /// When to look for secrets that older keys have encrypted.
     pub(super) secrets_due: Instant,
@@ -148,7 +148,7 @@ impl Metadata {
         let speculative = &self.controller.speculative;
         let decided = Controller::decide(speculative, &mut self.controller.volatile, now, (token, command));
         if let Some(at) = decided.wake_at {
-            self.controller.sessions_due = at;
+            self.controller.sessions_due = self.controller.sessions_due.min(at);
         }
         self.controller.requesters.insert(token, (requester, payload));
         if decided.records.is_empty() {
@@ -338,6 +338,14 @@ impl Metadata {
         self.forget_members(&gone);
         self.controller.balance_due.get_or_insert(now.mono + BALANCE_AFTER);
         fx.wake(now.mono + BALANCE_AFTER);
+    }
+
+    /// The brokers' settings have changed, and perhaps the target replication factor with them.
+    pub(super) fn broker_settings_changed(&mut self, now: Now, fx: &mut Effects) {
+        if self.controller.is_active() {
+            self.controller.balance_due.get_or_insert(now.mono + BALANCE_AFTER);
+            fx.wake(now.mono + BALANCE_AFTER);
+        }
     }
 
     /// Balances replicas and leaders when it is time, unless there is only one broker.

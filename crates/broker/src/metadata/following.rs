@@ -144,6 +144,13 @@ impl Metadata {
             self.update_links(fx);
             self.brokers_changed(&delta.brokers, now, fx);
         }
+        if delta
+            .configs
+            .iter()
+            .any(|it| it.kind == cluster::config::ResourceKind::Broker && it.name.is_empty())
+        {
+            self.broker_settings_changed(now, fx);
+        }
         self.deliver_replies(now, replies, fx);
     }
 

@@ -224,7 +224,8 @@ impl Metadata {
                 self.submit(now, Requester::Owner { from, ticket }, Payload::Command(command), fx);
             }
             MetadataMail::PeerHello(peer) => self.peer_hello(&peer, fx),
-            MetadataMail::ControlledShutdown => self.start_shutdown(now),
+            MetadataMail::ControlledShutdown => self.start_shutdown(now, fx),
+            MetadataMail::FollowersCaughtUp => self.request_other_leaders(now),
             MetadataMail::Storage(progress) => self.storage_progressed(now, progress, fx),
         }
     }

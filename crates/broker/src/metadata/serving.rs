@@ -4,9 +4,9 @@
 use super::Metadata;
 use super::forwarding::{Payload, Requester};
 use crate::node::effects::{Effects, Level};
-use crate::node::mail::Change;
+use crate::node::mail::{Change, ReplicationMail};
 use crate::node::view::Node;
-use base::{BrokerId, Instant, Now, Rng, Span, Uuid, hit};
+use base::{BrokerId, Instant, Now, Rng, Span, Uuid, hit, planted};
 use cluster::config::RegisteredSettings;
 use cluster::controller::{self, Command, Heartbeat, StartedBroker};
 use cluster::{Endpoint, Image};
@@ -52,6 +52,8 @@ pub(super) struct BrokerLifecycle {
 enum Shutdown {
     /// There is none.
     No,
+    /// The followers copy the records that this broker has acknowledged.
+    AwaitsFollowers,
     /// The next heartbeats request that other brokers take over leadership.
     Requested,
     /// This broker leads no partition any more. At this time it requests, again if necessary, that another member leads
@@ -114,18 +116,25 @@ impl Metadata {
 
     /// Starts a controlled shutdown: other nodes take over the leadership of partitions and of the quorum before the
     /// process ends.
-    pub(super) fn start_shutdown(&mut self, now: Now) {
-        if self.lifecycle.shutdown == Shutdown::No {
-            hit!(controlled_shutdown_started);
-            self.lifecycle.shutdown = if self.quorum.is_alone() || !self.lifecycle.is_serving() {
-                Shutdown::Done
-            } else if self.node.config.roles.broker {
-                Shutdown::Requested
-            } else {
-                Shutdown::HandsOver(now.mono)
-            };
-            self.lifecycle.next_heartbeat = now.mono;
+    pub(super) fn start_shutdown(&mut self, now: Now, fx: &mut Effects) {
+        if self.lifecycle.shutdown != Shutdown::No {
+            return;
         }
+        hit!(controlled_shutdown_started);
+        if self.quorum.is_alone() || !self.lifecycle.is_serving() {
+            self.lifecycle.shutdown = Shutdown::Done;
+        } else if !self.node.config.roles.broker {
+            self.lifecycle.shutdown = Shutdown::HandsOver(now.mono);
+        } else if planted!(A30) {
+            self.request_other_leaders(now);
+        } else {
+            self.lifecycle.shutdown = Shutdown::AwaitsFollowers;
+            fx.send(ReplicationMail::Shutdown);
+        }
+    }
+
+    pub(super) fn request_other_leaders(&mut self, now: Now) {
+        (self.lifecycle.shutdown, self.lifecycle.next_heartbeat) = (Shutdown::Requested, now.mono);
     }
 
     /// Requests that another member leads the quorum, until one does or there is none. The process ends only after the
@@ -253,7 +262,7 @@ impl Metadata {
             broker: self.node.config.node_id,
             epoch,
             replayed,
-            wants_fence: self.lifecycle.shutdown != Shutdown::No,
+            wants_fence: !matches!(self.lifecycle.shutdown, Shutdown::No | Shutdown::AwaitsFollowers),
             settings: Some(self.lifecycle.settings.clone()),
             unverified: self.unverified(),
             load: self.shared.load(),

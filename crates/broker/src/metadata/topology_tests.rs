@@ -222,7 +222,7 @@ fn an_upgraded_cluster_switches_its_listener_once_all_brokers_have_logged_in() {
     create(&mut cluster, 3, &[1, 2]);
     assert_eq!(replication_listeners(&mut cluster), ["CONTROLLER"].into());
     assert!(
-        has_logged(&cluster, "The upgrade is not finalized: ottla.version is 4 of 16")
+        has_logged(&cluster, "The upgrade is not finalized: ottla.version is 4 of 17")
             && has_logged(&cluster, "does not use the listener PLAINTEXT")
     );
     assert!(finalize(&mut cluster, 3).unwrap().contains("Broker 2 has not authenticated to broker 1"));

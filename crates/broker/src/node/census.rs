@@ -67,7 +67,7 @@ impl Census {
         if let Some(min_isr) = min_isr {
             self.led += 1;
             self.under_replicated += usize::from(state.isr.len() < state.replicas.len());
-            self.under_min_isr += usize::from(state.isr.len() < min_isr.min(state.replicas.len()));
+            self.under_min_isr += usize::from(state.isr.len() < min_isr);
         }
     }
 }

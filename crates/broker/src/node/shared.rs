@@ -80,6 +80,8 @@ pub struct Shared {
     pub(crate) downloads: Arc<replica::Downloads>,
     /// What the node waits for, until it serves.
     pub waits_for: Mutex<String>,
+    /// Whether a controlled shutdown waits for followers. That wait has a time limit of its own.
+    pub awaits_followers: AtomicBool,
 }
 
 impl Shared {
@@ -124,6 +126,7 @@ impl Shared {
             clock: WallClock::default(),
             downloads: Arc::new(tier::Cache::new(0).into()),
             waits_for: Mutex::default(),
+            awaits_followers: false.into(),
         }
     }
 

@@ -231,6 +231,11 @@ impl View {
     /// The settings of a topic that is created automatically.
     pub(crate) fn auto_created(&self, name: &str) -> NewTopic {
         let set = |key: &str, value: String| (key.to_owned(), Some(value));
+        let min_isr = |value: String| {
+            let is_fixed =
+                !self.image.has_level_17() || self.with_layers(|layers| layers.sets_min_isr_of(name));
+            Vec::from_iter(is_fixed.then(|| set("min.insync.replicas", value)))
+        };
         let (partitions, configs) = match name {
             OFFSETS_TOPIC => {
                 let config = &self.node.config.group_coordinator;
@@ -249,11 +254,10 @@ impl View {
                 let configs = vec![
                     set("cleanup.policy", "compact".into()),
                     set("compression.type", "uncompressed".into()),
-                    set("min.insync.replicas", config.topic_min_isr.to_string()),
                     set("segment.bytes", config.topic_segment_bytes.max(SEGMENT_BYTES_MIN).to_string()),
                     set("unclean.leader.election.enable", "false".into()),
                 ];
-                (config.topic_partitions, configs)
+                (config.topic_partitions, [configs, min_isr(config.topic_min_isr.to_string())].concat())
             }
             SHARE_STATE_TOPIC => {
                 let config = &self.node.config.share;
@@ -261,10 +265,9 @@ impl View {
                     set("cleanup.policy", "compact".into()),
                     // The state of a share partition has to fit into one record.
                     set("max.message.bytes", "1048588".into()),
-                    set("min.insync.replicas", config.topic_min_isr.to_string()),
                     set("segment.bytes", config.topic_segment_bytes.max(SEGMENT_BYTES_MIN).to_string()),
                 ];
-                (config.topic_partitions, configs)
+                (config.topic_partitions, [configs, min_isr(config.topic_min_isr.to_string())].concat())
             }
             SCHEMAS_TOPIC => (1, vec![set("cleanup.policy", "compact".into())]),
             AUDIT_TOPIC => {
@@ -281,6 +284,7 @@ impl View {
             name: name.to_owned(),
             partitions,
             replication_factor: -1,
+            is_factor_minimum: false,
             assignments: Vec::new(),
             configs,
         }

@@ -87,6 +87,7 @@ fn change(from: BrokerId, topic: TopicId, requested: &RequestPartitionData) -> P
             leader_epoch: LeaderEpoch(requested.leader_epoch),
             partition_epoch: requested.partition_epoch,
             isr: requested.new_isr_with_epochs.iter().map(replica).collect(),
+            confirms_handover: requested.confirms_handover,
         },
     }
 }
@@ -104,6 +105,7 @@ fn partition_data(index: i32, outcome: Outcome<PartitionState>) -> PartitionData
             eligible_leader_replicas: numbers(&state.elr),
             adding_replicas: numbers(&state.adding),
             removing_replicas: numbers(&state.removing),
+            successor: state.successor.map_or(-1, |id| id.0),
             ..PartitionData::default()
         },
         Err(refusal) => PartitionData {
@@ -138,6 +140,7 @@ impl ToController for AlterPartition {
                 leader_epoch: change.leader_epoch.0,
                 new_isr_with_epochs: change.isr.iter().map(state).collect(),
                 partition_epoch: change.partition_epoch,
+                confirms_handover: change.confirms_handover,
                 ..RequestPartitionData::default()
             };
             // The outcomes are in this order.
@@ -179,6 +182,7 @@ fn outcome(partition_data: PartitionData) -> Outcome<PartitionState> {
         adding: ids(partition_data.adding_replicas),
         removing: ids(partition_data.removing_replicas),
         leader: Some(BrokerId(partition_data.leader_id)).filter(|id| id.0 >= 0),
+        successor: Some(BrokerId(partition_data.successor)).filter(|id| id.0 >= 0),
         leader_epoch: LeaderEpoch(partition_data.leader_epoch),
         partition_epoch: partition_data.partition_epoch,
         // Only the controller reads it.

@@ -89,6 +89,7 @@ fn asked_for(topic: &NewTopic) -> CreatableTopic {
         name: topic.name.as_str().into(),
         num_partitions: topic.partitions,
         replication_factor: topic.replication_factor,
+        is_factor_minimum: topic.is_factor_minimum,
         assignments: topic.assignments.iter().map(assignment).collect(),
         configs: topic.configs.iter().map(config).collect(),
         ..CreatableTopic::default()
@@ -103,6 +104,7 @@ fn new_topic(topic: &CreatableTopic) -> NewTopic {
         name: topic.name.as_str().to_owned(),
         partitions: topic.num_partitions,
         replication_factor: topic.replication_factor,
+        is_factor_minimum: topic.is_factor_minimum,
         assignments: topic.assignments.iter().map(assignment).collect(),
         configs: topic
             .configs
@@ -132,17 +134,20 @@ fn result(
         }
         result.num_partitions = created.partitions;
         result.replication_factor = created.replication_factor;
-        result.configs = Some(configs(cx, created.configs));
+        result.configs = Some(configs(cx, created));
     }
     result
 }
 
 /// All settings of the new topic, as in DescribeConfigs.
-fn configs(cx: &ViewContext<'_>, set: Vec<(String, String)>) -> Vec<CreatableTopicConfigs> {
-    let overrides = set.into_iter().collect();
+fn configs(cx: &ViewContext<'_>, created: CreatedTopic) -> Vec<CreatableTopicConfigs> {
+    let min_isr =
+        cx.view.image.default_min_isr().for_replicas(created.replication_factor.unsigned_abs().into());
+    let overrides = created.configs.into_iter().collect();
     cx.view.with_layers(|layers| {
         let describe = |key| {
-            let Described { key, value, source, .. } = layers.describe_topic(&overrides, key);
+            let Described { key, value, source, .. } =
+                layers.describe_topic(&overrides, key).with_default_min_isr(min_isr);
             CreatableTopicConfigs {
                 name: key.name.into(),
                 value: value.map(Into::into),

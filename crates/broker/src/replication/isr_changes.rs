@@ -1,5 +1,5 @@
 //! Changes of the in-sync replicas of partitions that this node leads. Followers that have caught up are added; those
-//! that lag for too long are removed. The controller decides; there is one AlterPartition request in flight.
+//! that lag for too long are removed. The same request confirms a handover. The controller decides; there is one AlterPartition request in flight.
 //!
 //! A requested change counts until the controller has decided: the leader already uses it to compute the high watermark
 //! (A8). A request without a reply is therefore repeated and never dropped.
@@ -54,7 +54,8 @@ struct LedPartition {
 struct InFlightBatch {
     ticket: u64,
     until: Instant,
-    changes: Vec<(Key, i32)>,
+    /// The partition, its partition epoch, and whether the change confirms a handover.
+    changes: Vec<(Key, i32, bool)>,
 }
 
 impl IsrChanges {
@@ -64,6 +65,7 @@ impl IsrChanges {
             Some(replica) => {
                 let is_short = state.isr.len() < state.replicas.len();
                 self.led.insert(key, LedPartition { replica: replica.clone(), is_short });
+                self.unchecked.extend(state.successor.map(|_| key));
             }
             None => {
                 self.led.remove(&key);
@@ -148,7 +150,10 @@ impl IsrChanges {
             return;
         }
         self.tickets += 1;
-        let named = changes.iter().map(|it| ((it.topic, it.index), it.change.partition_epoch)).collect();
+        let named = changes
+            .iter()
+            .map(|it| ((it.topic, it.index), it.change.partition_epoch, it.change.confirms_handover))
+            .collect();
         self.in_flight =
             Some(InFlightBatch { ticket: self.tickets, until: now + RESPONSE_TIMEOUT, changes: named });
         let command = Command::AlterPartitions { broker: id, epoch: own.epoch, changes };
@@ -159,7 +164,7 @@ impl IsrChanges {
     fn retry_later(&mut self, now: Instant) {
         let in_flight = self.in_flight.take();
         self.unchecked
-            .extend(in_flight.into_iter().flat_map(|in_flight| in_flight.changes).map(|(key, _)| key));
+            .extend(in_flight.into_iter().flat_map(|in_flight| in_flight.changes).map(|(key, ..)| key));
         self.backoff_until = Some(now + BACKOFF);
     }
 
@@ -170,19 +175,17 @@ impl IsrChanges {
         }
         let Reply::Partitions(outcomes) = reply else { return self.retry_later(now) };
         let Some(in_flight) = self.in_flight.take() else { return };
-        let is_few = outcomes.len() <= LOGGED_MAX;
+        let changed = in_flight.changes.iter().filter(|(.., is_handover)| !is_handover).count();
+        let is_few = changed <= LOGGED_MAX;
         if !is_few {
-            fx.log(
-                Level::Info,
-                format!("The in-sync replicas of {} partitions have changed", outcomes.len()),
-            );
+            fx.log(Level::Info, format!("The in-sync replicas of {changed} partitions have changed"));
         }
-        for ((key, partition_epoch), outcome) in in_flight.changes.into_iter().zip(outcomes) {
+        for ((key, partition_epoch, is_handover), outcome) in in_flight.changes.into_iter().zip(outcomes) {
             let Some(led) = self.led.get(&key) else { continue };
             match outcome {
                 Ok(state) => {
                     hit!(isr_changed);
-                    if is_few {
+                    if is_few && !is_handover {
                         log_isr(&led.replica, &state, fx);
                     }
                     fx.with_replica(|fx| led.replica.isr_changed(&state, now, fx));

@@ -14,6 +14,7 @@ mod fetcher;
 mod grouping;
 mod isr_changes;
 mod losses;
+mod shutdown;
 #[cfg(test)]
 mod tests;
 
@@ -64,6 +65,7 @@ pub(crate) struct Replication {
     reports: BTreeMap<BrokerId, BTreeSet<Key>>,
     isr_changes: IsrChanges,
     recoveries: donors::Recoveries,
+    shutdown: Option<shutdown::AwaitingFollowers>,
     /// This broker's id and epoch; `None` before it is registered.
     own: Option<Incarnation>,
 }
@@ -74,6 +76,9 @@ impl OwnerLoop for Replication {
             Input::Mail(Mail::View(view)) => self.new_view(now, view, fx),
             Input::Mail(Mail::Replication(ReplicationMail::Progress(replicas))) => {
                 replicas.into_iter().for_each(|replica| self.replica_progressed(replica))
+            }
+            Input::Mail(Mail::Replication(ReplicationMail::Shutdown)) => {
+                self.shutdown = Some(shutdown::AwaitingFollowers::new(now.mono));
             }
             Input::Mail(Mail::ControllerReply { ticket, reply }) => {
                 self.isr_changes.handle_reply(now.mono, ticket, reply, fx)
@@ -117,6 +122,7 @@ impl Replication {
             reports: BTreeMap::new(),
             isr_changes: IsrChanges::default(),
             recoveries: donors::Recoveries::default(),
+            shutdown: None,
             own: None,
         }
     }
@@ -382,6 +388,7 @@ impl Replication {
     fn run_due(&mut self, now: Now, fx: &mut Effects) {
         self.isr_changes.run_due(now.mono, &self.view, &self.shared.health.board, fx);
         self.advance_recoveries(now.mono, fx);
+        self.advance_shutdown(now.mono, fx);
         let Some(own) = self.own else { return };
         self.report(own, fx);
         let config = &self.view.node.config.replication;

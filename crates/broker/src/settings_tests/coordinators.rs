@@ -47,11 +47,11 @@ const CASES: &[Case] = &[
     case("transaction.state.log.num.partitions", "3", |t| shape(t, TRANSACTIONS_TOPIC) == (3, 2)),
     case("transaction.state.log.replication.factor", "1", |t| shape(t, TRANSACTIONS_TOPIC) == (1, 1)),
     case("transaction.state.log.segment.bytes", "1048576", transactions_topic_rolls),
-    case("transaction.state.log.min.isr", "1", one_replica_serves_transactions),
+    case("transaction.state.log.min.isr", "2", |t| !one_replica_serves_transactions(t)),
     case("transaction.max.timeout.ms", "1000", |t| init(&mut ready(t, ""), "x").error_code == ErrorCode::InvalidTransactionTimeout as i16),
     case("transactional.id.expiration.ms", "1000", |t| id_expires(t, "transaction.remove.expired.transaction.cleanup.interval.ms=1000")),
     case("transaction.remove.expired.transaction.cleanup.interval.ms", "1000", |t| id_expires(t, "transactional.id.expiration.ms=1000")),
-    case("ottla.producer.id.floor", "1000", gets_a_new_producer_id),
+    case("ottla.producer.id.floor", "1000000000000000000", gets_a_new_producer_id),
     case("add.partitions.to.txn.retry.backoff.max.ms", "2000", |t| wait_for_the_last_transaction(t, "", 1) > 500),
     case("add.partitions.to.txn.retry.backoff.ms", "2000", remote_coordinator_is_asked_less_often),
 ];

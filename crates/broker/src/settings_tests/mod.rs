@@ -4,10 +4,12 @@
 //! setting, and must see it wherever the config table allows the key: in the file, and at run time.
 
 mod coordinators;
+mod default_replication;
 mod deletion;
 mod disagreement;
 mod disks;
 mod gaps;
+mod handovers;
 mod health;
 mod logs;
 mod lost_markers;

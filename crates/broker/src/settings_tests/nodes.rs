@@ -12,8 +12,8 @@ use wire::record::BatchMeta;
 #[rustfmt::skip] // one row per setting
 const CASES: &[Case] = &[
     case("auto.create.topics.enable", "False", |t| auto_created(t).is_none()),
-    case("num.partitions", "4", |t| auto_created(t) == Some((4, 1))),
-    case("default.replication.factor", "2", |t| auto_created(t) == Some((1, 2))),
+    case("num.partitions", "4", |t| auto_created(t) == Some((4, 2))),
+    case("default.replication.factor", "1", |t| auto_created(t) == Some((1, 1))),
     case("delete.topic.enable", "FALSE", |t| t.node().delete("t") == ErrorCode::TopicDeletionDisabled as i16),
     case("ottla.balancer.enable", "false", new_broker_stays_empty),
     case("broker.rack", "east", |t| t.node().look_up("t").brokers[0].rack.as_deref() == Some("east")),
@@ -44,7 +44,7 @@ fn auto_created(trial: &Trial) -> Option<(usize, usize)> {
 }
 
 fn new_broker_stays_empty(trial: &Trial) -> bool {
-    let mut site = trial.with_file("num.partitions=6");
+    let mut site = trial.with_file("num.partitions=6 default.replication.factor=1");
     site.look_up("wide");
     site.join("");
     site.run(5_000);

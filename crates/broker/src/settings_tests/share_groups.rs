@@ -62,7 +62,7 @@ const CASES: &[Case] = &[
     case("errors.deadletterqueue.group.enable", "true", topic_takes_dead_letters),
     case("share.coordinator.state.topic.num.partitions", "3", |t| two_nodes(t).site.shape(SHARE_STATE_TOPIC) == Some((3, 2))),
     case("share.coordinator.state.topic.replication.factor", "1", |t| two_nodes(t).site.shape(SHARE_STATE_TOPIC) == Some((1, 1))),
-    case("share.coordinator.state.topic.min.isr", "1", one_replica_stores_acknowledgements),
+    case("share.coordinator.state.topic.min.isr", "2", |t| !one_replica_stores_acknowledgements(t)),
     case("share.coordinator.state.topic.segment.bytes", "1048576", state_topic_rolls),
 ];
 

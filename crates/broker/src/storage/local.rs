@@ -116,8 +116,10 @@ impl Storage {
         if is_altered || self.local.applied.is_none() {
             self.shared.throttles.set(self.local.settings.throttle_rates);
         }
-        let guarded = self.local.applied.as_ref().map(|image| image.guards_lost_tails());
-        is_altered || self.local.settings != before || guarded == Some(!self.image.guards_lost_tails())
+        let level = |image: &Image| image.feature_level(cluster::controller::OTTLA_VERSION);
+        let is_upgraded =
+            self.local.applied.as_ref().is_some_and(|applied| level(applied) != level(&self.image));
+        is_altered || self.local.settings != before || is_upgraded
     }
 
     fn apply_changes(&mut self, delta: &Delta, opens_missing: bool, now: Now, fx: &mut Effects) {

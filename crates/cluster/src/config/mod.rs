@@ -73,7 +73,8 @@ pub use own_keys::{CLUSTER_ID_KEY, KAFKA_ENVIRONMENT_KEY, PRODUCER_ID_FLOOR_KEY}
 pub use registered::RegisteredSettings;
 pub(crate) use registered::{affects_elections, is_unclean_election_vetoed, sets_durability};
 pub use restore::{
-    EPOCH_MARGIN, PRODUCER_ID_MARGIN, PRODUCER_ID_MAX, RESTORE_CLIENT_ID, RESTORE_LINK, is_being_restored,
+    EPOCH_MARGIN, PRODUCER_ID_MARGIN, PRODUCER_ID_MAX, RESTORE_CLIENT_ID, RESTORE_LINK, first_producer_id_at,
+    is_being_restored,
 };
 pub use review::{Review, data_dirs, review};
 pub use schema_ids::{SCHEMA_IDS_KEY, SchemaIds};
@@ -134,6 +135,7 @@ pub fn producer_ids_max(layers: &Layers<'_>) -> usize {
 /// Where our default is not Kafka's: the key, Kafka's default, and why.
 pub const OWN_DEFAULTS: &[(&str, &str, &str)] = &[
     ("controller.listener.names", "none", "A node starts without a config file."),
+    ("default.replication.factor", "1", "A topic survives the loss of a disk."),
     ("group.share.max.record.lock.duration.ms", "60000", "A group can allow long work without renewals."),
     (
         "group.share.min.record.lock.duration.ms",
@@ -306,7 +308,7 @@ pub(crate) fn check_new_value(name: &str, value: &str) -> Result<(), ConfigError
         COPY_RATE | FETCH_RATE if value.trim().parse().is_ok_and(|rate: i64| rate < 1) => {
             Err(getter::wrong(name, value, "Value must be at least 1. Delete the key for no limit"))
         }
-        LIST_OFFSETS_TIMEOUT | "remote.fetch.max.wait.ms" => at_least(1),
+        LIST_OFFSETS_TIMEOUT | "remote.fetch.max.wait.ms" | "default.replication.factor" => at_least(1),
         "remote.copy.lag.ms"
         | "remote.copy.lag.bytes"
         | "log.remote.copy.lag.ms"

@@ -3,8 +3,9 @@
 //! They travel in a tagged field, which earlier releases skip. Brokers repeat them in their heartbeats, because a
 //! controller of such a release does not store them.
 
-use super::layers::{Layers, Overrides};
+use super::layers::{Described, Layers, Overrides, Source};
 use super::{BALANCER_KEY, CORDON_KEY, DURABILITY_KEY, Durability};
+use crate::partition::MinIsr;
 use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -188,8 +189,20 @@ impl<'a> Layers<'a> {
         }
     }
 
-    pub(crate) fn min_isr(&self, topic: &'a Overrides) -> usize {
-        self.topic_value(topic, MIN_ISR_KEY).0.and_then(|value| value.parse().ok()).unwrap_or(1)
+    /// `min.insync.replicas`, if the topic or the broker sets it.
+    pub(crate) fn min_isr(&self, topic: &'a Overrides) -> Option<MinIsr> {
+        let (value, source) = self.topic_value(topic, MIN_ISR_KEY);
+        value.filter(|_| source != Source::Default)?.parse().ok().map(MinIsr::Fixed)
+    }
+
+    /// Whether a setting applies to the minimum ISR of the topic of transactions or of share groups.
+    #[must_use]
+    pub fn sets_min_isr_of(&self, internal_topic: &str) -> bool {
+        let key = match internal_topic {
+            crate::TRANSACTIONS_TOPIC => "transaction.state.log.min.isr",
+            _ => "share.coordinator.state.topic.min.isr",
+        };
+        self.set_value(key).or_else(|| self.set_value(MIN_ISR_KEY)).is_some()
     }
 
     pub(crate) fn allows_unclean_election(&self, topic: &'a Overrides) -> bool {
@@ -231,6 +244,18 @@ impl<'a> Layers<'a> {
         let all = keys.map(|key| (key, value(self, key), value(other, key)));
         let all = all.chain([(DURABILITY_KEY, durability(self), durability(other))]);
         all.filter(|(_, own, other)| own != other).collect()
+    }
+}
+
+impl Described {
+    /// Shows `default` as the default of `min.insync.replicas`, which depends on the topic's replicas.
+    #[must_use]
+    pub fn with_default_min_isr(mut self, default: usize) -> Self {
+        if self.key.name == MIN_ISR_KEY && self.source == Source::Default {
+            self.value = Some(default.to_string());
+            self.synonyms.iter_mut().for_each(|synonym| synonym.value.clone_from(&self.value));
+        }
+        self
     }
 }
 

@@ -22,3 +22,14 @@ pub fn is_being_restored(image: &Image, topic: &str) -> bool {
     let link = image.overrides(ResourceKind::Topic, topic).and_then(|set| set.get(MIRROR_LINK_KEY));
     link.is_some_and(|link| link == RESTORE_LINK)
 }
+
+/// The lowest producer id that is handed out at a time: the time in microseconds. So a controller that was restored from a
+/// snapshot does not hand out an id again, for which brokers would discard new records as duplicates (E24).
+#[must_use]
+pub fn first_producer_id_at(now: base::Timestamp) -> i64 {
+    if base::planted!(E24) || base::planted!(E16) {
+        0
+    } else {
+        now.0.saturating_mul(1_000).min(PRODUCER_ID_MAX / 4)
+    }
+}

@@ -7,6 +7,7 @@ use super::own_keys::{DIRECT_WRITES_KEY, RATIO_CHECK_KEY, VALIDATION_KEY};
 use super::schemas::SchemaChecks;
 use super::throttle::{FOLLOWER_THROTTLED_KEY, LEADER_THROTTLED_KEY, Throttled};
 use super::tiering::Tiering;
+use crate::partition::MinIsr;
 use alloc::borrow::Cow;
 use base::Span;
 
@@ -81,7 +82,7 @@ pub struct TopicConfig {
     /// Whether large flush rounds may bypass the page cache.
     pub writes_directly: bool,
     /// How many in-sync replicas acks=all needs.
-    pub min_insync_replicas: u32,
+    pub min_isr: MinIsr,
     /// How long records are kept; `None` for ever.
     pub retention: Option<Span>,
     /// How many bytes of a partition are kept; `None` for all.
@@ -144,7 +145,7 @@ impl TopicConfig {
             ratio_check_bytes: get.broker_text(RATIO_CHECK_KEY).trim().parse().unwrap_or(0),
             validates_compressed: !get.broker_text(VALIDATION_KEY).trim().eq_ignore_ascii_case("false"),
             writes_directly: !get.broker_text(DIRECT_WRITES_KEY).trim().eq_ignore_ascii_case("false"),
-            min_insync_replicas: get.unsigned("min.insync.replicas"),
+            min_isr: layers.min_isr(topic).unwrap_or(MinIsr::Fixed(1)),
             retention: get.limit("retention.ms").filter(|_| !follows_log_start(topic)),
             retention_bytes: u64::try_from(get.number("retention.bytes"))
                 .ok()

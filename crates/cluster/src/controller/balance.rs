@@ -8,7 +8,7 @@ use super::partitions::min_isr_of;
 use super::settings::Settings;
 use super::{Reply, VolatileState};
 use crate::health::Demotions;
-use crate::image::{Image, Topic};
+use crate::image::{FactorSource, Image, Topic};
 use crate::load::Loads;
 use crate::partition::{PartitionState, Preference};
 use crate::placement::{Location, place, rack_count};
@@ -213,11 +213,16 @@ impl<'a> Plan<'a> {
 
     fn grow_all(&mut self, soft: &VolatileState, records: &mut Vec<Record>) {
         let settings = Settings::new(self.image, soft);
-        // The names of all topics with a factor of their own begin with an underscore.
-        let usual = settings.target_factor("");
-        for topic in self.image.topics().filter(|topic| topic.implicit_factor) {
-            let target =
-                if topic.name.starts_with('_') { settings.target_factor(&topic.name) } else { usual };
+        let [usual, former] =
+            [FactorSource::Default, FactorSource::FormerDefault].map(|it| settings.target_factor("", it));
+        for topic in self.image.topics() {
+            let target = match topic.factor_source {
+                FactorSource::Explicit => continue,
+                // The names of all topics with a key of their own begin with an underscore.
+                source if topic.name.starts_with('_') => settings.target_factor(&topic.name, source),
+                FactorSource::Default => usual,
+                FactorSource::FormerDefault => former,
+            };
             let target = usize::try_from(target).unwrap_or(1);
             let target = target.min(self.replicas.all().count());
             for (index, state) in (0..).map(PartitionIndex).zip(&topic.partitions) {

@@ -1,13 +1,13 @@
 //! Broker registrations, features and producer ids.
 
 use super::{Outcome, PRODUCER_ID_BLOCK, Refusal, Reply, VolatileState};
-use crate::config::INTER_BROKER_LEVEL;
+use crate::config::{INTER_BROKER_LEVEL, first_producer_id_at};
 use crate::image::Image;
 use crate::record::{Record, Registration};
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
-use base::{BrokerId, ProducerId};
+use base::{BrokerId, ProducerId, Timestamp};
 use wire::ErrorCode;
 
 /// The feature that switches consumer groups of KIP-848 on.
@@ -76,8 +76,13 @@ pub(super) fn check_level(image: &Image, level: i16, what: &str) -> Outcome<()> 
     Err(Refusal::new(ErrorCode::UnsupportedVersion, message))
 }
 
-pub(super) fn allocate_producer_ids(image: &Image, broker: BrokerId, records: &mut Vec<Record>) -> Reply {
-    let first = image.next_producer_id;
+pub(super) fn allocate_producer_ids(
+    image: &Image,
+    broker: BrokerId,
+    now: Timestamp,
+    records: &mut Vec<Record>,
+) -> Reply {
+    let first = ProducerId(image.next_producer_id.0.max(first_producer_id_at(now)));
     records.push(Record::ProducerIds { broker, next: ProducerId(first.0 + PRODUCER_ID_BLOCK) });
     Reply::ProducerIds { first, count: PRODUCER_ID_BLOCK }
 }

@@ -30,7 +30,7 @@ pub(super) fn reconcile(before: &Image, soft: &VolatileState, records: &mut Vec<
         let settings = Settings::new(&image, soft).topic(topic);
         let of_tier = super::tiers::of_unclean_election(&image, id, index).filter(|_| state.leader.is_none());
         let state = match state.leader {
-            Some(leader) => state.without_stale_eligible(settings.min_isr_on(leader)),
+            Some(leader) => state.without_stale_eligible(settings.min_isr_on(leader, state)),
             None => elect_unclean(&image, state, |id| image.serves(id))
                 .filter(|_| settings.allows_unclean_election(state)),
         }?;

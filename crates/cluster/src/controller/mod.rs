@@ -12,6 +12,7 @@ mod cuts;
 mod delegation;
 mod demotion;
 mod eligibility;
+mod handovers;
 mod leaders;
 mod lifecycle;
 mod mirrors;
@@ -31,7 +32,7 @@ mod undelete;
 use crate::acl::{Acl, AclFilter};
 use crate::config::Overrides;
 use crate::delegation::DelegationToken;
-use crate::image::{Delta, Image, SCHEMAS_TOPIC, TRANSACTIONS_TOPIC};
+use crate::image::{Delta, Image};
 use crate::load::Loads;
 use crate::partition::PartitionState;
 use crate::record::Record;
@@ -51,6 +52,7 @@ pub use brokers::{
 };
 pub use configs::{ConfigChange, ConfigOp, Subject};
 pub use delegation::{DelegationCommand, DelegationState, NewDelegationToken, TokenChange};
+pub use handovers::HandoverDeadlines;
 pub use lifecycle::{Heartbeat, HeartbeatReply, StartedBroker};
 pub use moves::{Election, Move};
 pub use names::check_topic_name;
@@ -61,7 +63,7 @@ pub use scram::{CopiedUser, OTHER_PASSWORD, ScramChange};
 pub use sql_jobs::{JobAction, JobChange};
 pub use suspension::TimeJumps;
 pub use tiers::distrust_tiers;
-pub use topics::{CreatedTopic, Factor, GrowTopic, NewTopic, TopicRef};
+pub use topics::{CreatedTopic, GrowTopic, NewTopic, TopicRef};
 pub use undelete::{RestoredPartition, RestoredTopic};
 
 /// Producer ids that one allocation hands out.
@@ -139,7 +141,7 @@ pub enum Command {
     RegisterBroker(StartedBroker),
     /// A broker's heartbeat.
     Heartbeat(Heartbeat),
-    /// Fence a broker whose session has expired, if there is one.
+    /// Fence a broker whose session has expired, if there is one, and otherwise complete overdue handovers.
     ExpireSessions,
     /// Fence a broker at once, because its process has ended.
     FenceBroker {
@@ -331,6 +333,8 @@ pub struct VolatileState {
     pub broken_links: BTreeSet<(BrokerId, BrokerId)>,
     /// The brokers that report that they cannot apply metadata.
     pub superseded: BTreeSet<BrokerId>,
+    /// The handovers that wait for their leaders.
+    pub handovers: HandoverDeadlines,
     /// Whether this node may have been resumed from a snapshot.
     pub time_jumps: TimeJumps,
     /// Delegation tokens.
@@ -383,14 +387,18 @@ impl Machine for Controller {
                 configs::alter(image, soft, subjects, validate_only, &mut records)
             }
             Command::AllocateProducerIds { broker } => {
-                brokers::allocate_producer_ids(image, broker, &mut records)
+                brokers::allocate_producer_ids(image, broker, now.wall, &mut records)
             }
             Command::RegisterBroker(broker) => lifecycle::register(image, soft, now, broker, &mut records),
             Command::Heartbeat(heartbeat) => lifecycle::heartbeat(image, soft, now, heartbeat, &mut records),
             Command::FenceBroker { id } => lifecycle::fence(image, soft, id, &mut records),
             Command::ExpireSessions => {
                 let (reply, next) = lifecycle::expire(image, soft, now, &mut records);
-                wake_at = next;
+                // One kind of change at a time, because neither sees the records of the other.
+                if records.is_empty() {
+                    handovers::force_overdue(image, soft, now.mono, &mut records);
+                }
+                wake_at = next.into_iter().chain(soft.handovers.next()).min();
                 reply
             }
             Command::AlterPartitions { broker, epoch, changes } => {
@@ -431,6 +439,9 @@ impl Machine for Controller {
             Command::Delegation(command) => delegation::decide(image, soft, now.wall, command, &mut records),
         };
         demotion::reconcile(image, soft, &mut records);
+        if handovers::defer(image, soft, now.mono, &mut records) {
+            wake_at = wake_at.into_iter().chain(soft.handovers.next()).min();
+        }
         eligibility::reconcile(image, soft, &mut records);
         records.extend(suspension::is_due(image, soft).then(suspension::record));
         Decision { records, replies: alloc::vec![(token, reply)], wake_at }
@@ -444,18 +455,10 @@ impl Machine for Controller {
 }
 
 impl VolatileState {
-    /// The replication factor of a topic that is created without one, by this node's settings.
-    fn own_factor(&self, topic: &str) -> i16 {
-        match topic {
-            TRANSACTIONS_TOPIC => self.transactions_replication_factor,
-            _ if topic == SCHEMAS_TOPIC || crate::is_internal(topic) => self.internal_replication_factor,
-            _ => self.replication_factor,
-        }
-    }
-
     /// Clears the sessions, which the next controller starts again, and what changes while another node is the controller.
     pub fn forget(&mut self) {
         self.delegation.ids = None;
+        self.handovers = HandoverDeadlines::default();
         self.sessions.clear();
         self.serves_since.clear();
         self.unverified.clear();

@@ -5,7 +5,7 @@ use super::topics::check_assignment;
 use super::{Outcome, Refusal, Reply, VolatileState, partitions};
 use crate::config::{CORDON_KEY, DEGRADED_KEY, DEMOTED_KEY, REMOVAL_KEY, ResourceKind};
 use crate::health::Demotions;
-use crate::image::{Delta, Image, Topic};
+use crate::image::{Delta, FactorSource, Image, Topic};
 use crate::partition::PartitionState;
 use crate::record::{Record, Registration, Resource};
 use alloc::format;
@@ -47,8 +47,13 @@ pub(super) fn reassign(
     let mut one = |wanted: &Move| {
         let (topic, state) = find(&image, &wanted.topic, wanted.index)?;
         let next = moved(&image, soft, &topic, &state, wanted, may_change_factor)?;
-        if next != state {
-            let record = Record::Partition { topic: topic.id, index: wanted.index, state: next };
+        let explicit = wanted.to.as_ref().and_then(|to| with_explicit_factor(&image, &topic, &state, to));
+        let changed = (next != state).then_some(Record::Partition {
+            topic: topic.id,
+            index: wanted.index,
+            state: next,
+        });
+        for record in explicit.into_iter().chain(changed) {
             image.replay(&record, &mut Delta::default());
             records.push(record);
         }
@@ -96,6 +101,25 @@ fn moved(
     let preference =
         if chooses_leader(image, state, to) { super::leaders::manual(image) } else { state.preference };
     Ok(PartitionState { preference, ..state.move_to(to, min_isr, alive) }.counted(state))
+}
+
+/// A reassignment to fewer replicas makes the topic's factor explicit, or the balancer would add them again. One that only
+/// drains brokers does not.
+fn with_explicit_factor(
+    image: &Image,
+    topic: &Topic,
+    state: &PartitionState,
+    to: &[BrokerId],
+) -> Option<Record> {
+    let before = state.target_replicas();
+    let is_drained = |id: &BrokerId| image.broker(*id).is_none_or(|broker| image.is_cordoned(broker));
+    let is_lowered = to.len() < before.iter().filter(|id| to.contains(id) || !is_drained(id)).count();
+    (is_lowered && topic.factor_source.is_implicit() && image.has_level_17()).then(|| Record::Topic {
+        name: topic.name.clone(),
+        id: topic.id,
+        factor_source: FactorSource::Explicit,
+        restored_from: topic.restored_from,
+    })
 }
 
 /// False for a reassignment that drains a broker or changes the replication factor.

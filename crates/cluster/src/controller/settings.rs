@@ -5,9 +5,9 @@ use crate::config::{
     ConfigError, Durability, Layers, Overrides, RegisteredSettings, ResourceKind, TRAFFIC_BALANCER_KEY,
     check_group_setting, is_balanced, is_unclean_election_vetoed,
 };
-use crate::image::{Image, Topic};
+use crate::image::{FactorSource, Image, SCHEMAS_TOPIC, TRANSACTIONS_TOPIC, Topic, is_internal};
 use crate::partition::PartitionState;
-use base::BrokerId;
+use base::{BrokerId, planted};
 
 /// The settings of all brokers and of this controller.
 #[derive(Clone, Copy)]
@@ -33,10 +33,15 @@ impl<'a> Settings<'a> {
         TopicSettings { all: self, overrides }
     }
 
-    /// The replication factor of a topic that is created without one: the highest that a node sets.
-    pub(super) fn target_factor(self, topic: &str) -> i16 {
+    /// The replication factor that a topic without an explicit one grows to: the highest that a node sets.
+    pub(super) fn target_factor(self, topic: &str, source: FactorSource) -> i16 {
         let set = self.of_nodes(|layers| layers.explicit_factor(topic)).flatten().max();
-        set.unwrap_or_else(|| self.soft.own_factor(topic))
+        set.unwrap_or(match topic {
+            TRANSACTIONS_TOPIC => self.soft.transactions_replication_factor,
+            _ if topic == SCHEMAS_TOPIC || is_internal(topic) => self.soft.internal_replication_factor,
+            _ if source == FactorSource::FormerDefault && !planted!(E23) => 1,
+            _ => self.soft.replication_factor,
+        })
     }
 
     /// The partitions of a topic that is created without a count: the most that a node sets.
@@ -88,11 +93,12 @@ impl TopicSettings<'_> {
     /// The highest `min.insync.replicas` among the replicas, so that none loses its eligibility early. Where the leader
     /// has a lower one, [`super::eligibility`] corrects the result in the same decision.
     pub(super) fn min_isr(&self, state: &PartitionState) -> usize {
-        state.replicas.iter().map(|id| self.min_isr_on(*id)).max().unwrap_or(1)
+        state.replicas.iter().map(|id| self.min_isr_on(*id, state)).max().unwrap_or(1)
     }
 
-    pub(super) fn min_isr_on(&self, broker: BrokerId) -> usize {
-        self.all.of_broker(broker, |layers| layers.min_isr(self.overrides))
+    pub(super) fn min_isr_on(&self, broker: BrokerId, state: &PartitionState) -> usize {
+        let set = self.all.of_broker(broker, |layers| layers.min_isr(self.overrides));
+        set.unwrap_or_else(|| self.all.image.default_min_isr()).of(state)
     }
 
     /// True if committed records are flushed, whichever replica was the leader.

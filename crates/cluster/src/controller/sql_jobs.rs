@@ -8,7 +8,7 @@ use crate::TRANSACTIONS_TOPIC;
 use crate::config::{
     FORMER_SOURCES_LEVEL, Overrides, ResourceKind, SQL_COMMANDS_LEVEL, SQL_JOBS_LEVEL, SqlJob,
 };
-use crate::image::Image;
+use crate::image::{FactorSource, Image};
 use crate::record::{Record, Resource};
 use alloc::boxed::Box;
 use alloc::string::{String, ToString};
@@ -202,39 +202,24 @@ fn create_state_topic(
         );
         return Err(Refusal::new(ErrorCode::TopicAlreadyExists, message));
     }
-    let mut create = |soft: &mut VolatileState, replication_factor| {
-        let configs =
-            STATE_CONFIGS.iter().map(|(key, value)| ((*key).into(), Some((*value).into()))).collect();
-        let topic = NewTopic {
-            name: name.clone(),
-            partitions: 1,
-            replication_factor,
-            assignments: Vec::new(),
-            configs,
-        };
-        let Reply::Created(mut created) = topics::create(image, soft, vec![topic], false, records) else {
-            return Err(ErrorCode::UnknownServerError.into());
-        };
-        created.remove(0).map(|topic| topic.id.0.to_string())
+    // A job is as available as its input topics, or as its transactions if it reads only databases.
+    let reads_databases = !job.inputs.is_empty() && !job.inputs.iter().any(|input| SqlJob::is_topic(input));
+    let replicas =
+        |input: &String| i16::try_from(image.topic(input)?.partitions.first()?.replicas.len()).ok();
+    let replication_factor = match reads_databases {
+        true => Settings::new(image, soft).target_factor(TRANSACTIONS_TOPIC, FactorSource::Default),
+        false => job.inputs.iter().filter_map(replicas).max().unwrap_or(-1),
     };
-    // A job that reads only databases is as available as its transactions, as far as there are brokers for that.
-    if !job.inputs.is_empty() && !job.inputs.iter().any(|input| SqlJob::is_topic(input)) {
-        let [default, wanted] =
-            [&*name, TRANSACTIONS_TOPIC].map(|topic| Settings::new(image, soft).target_factor(topic));
-        if let Some(id) =
-            (default.saturating_add(1)..=wanted).rev().find_map(|factor| create(soft, factor).ok())
-        {
-            return Ok(id);
-        }
-    }
-    // Any other is as available as its inputs.
-    let replicas = job
-        .inputs
-        .iter()
-        .filter_map(|input| Some(image.topic(input)?.partitions.first()?.replicas.len()))
-        .max();
-    create(
-        soft,
-        replicas.filter(|count| *count > 1).and_then(|count| i16::try_from(count).ok()).unwrap_or(-1),
-    )
+    let topic = NewTopic {
+        name,
+        partitions: 1,
+        replication_factor,
+        is_factor_minimum: true,
+        assignments: Vec::new(),
+        configs: STATE_CONFIGS.iter().map(|(key, value)| ((*key).into(), Some((*value).into()))).collect(),
+    };
+    let Reply::Created(mut created) = topics::create(image, soft, vec![topic], false, records) else {
+        return Err(ErrorCode::UnknownServerError.into());
+    };
+    created.remove(0).map(|topic| topic.id.0.to_string())
 }

@@ -20,6 +20,7 @@ impl World {
             replication_factor: 3,
             internal_replication_factor: 3,
             transactions_replication_factor: 3,
+            fixed: [("default.replication.factor".into(), "3".into())].into(),
             delete_topics: true,
             has_acls: true,
             rng: Some(Rng::new(1)),
@@ -91,7 +92,14 @@ impl World {
 }
 
 fn topic(name: &str, partitions: i32, replication_factor: i16) -> NewTopic {
-    NewTopic { name: name.to_string(), partitions, replication_factor, assignments: vec![], configs: vec![] }
+    NewTopic {
+        name: name.to_string(),
+        partitions,
+        replication_factor,
+        is_factor_minimum: false,
+        assignments: vec![],
+        configs: vec![],
+    }
 }
 
 fn code<T: core::fmt::Debug>(outcome: Outcome<T>) -> ErrorCode {
@@ -103,7 +111,7 @@ fn the_default_replication_factor_fits_the_cluster() {
     let mut world = World::new(1);
     let created = world.create(topic("a", 3, -1)).unwrap();
     assert_eq!((created.partitions, created.replication_factor), (3, 1));
-    assert!(world.image.as_ref().unwrap().topic("a").unwrap().implicit_factor);
+    assert!(world.image.as_ref().unwrap().topic("a").unwrap().factor_source.is_implicit());
     assert_eq!(code(world.create(topic("b", 3, 2))), ErrorCode::InvalidReplicationFactor);
     assert_eq!(World::new(4).create(topic("a", 1, -1)).unwrap().replication_factor, 3);
 }
@@ -254,21 +262,6 @@ fn configs_change_together_or_not_at_all() {
     let read_only = [("num.partitions", set("2"))];
     assert_eq!(code(alter(&mut world, ResourceKind::Broker, "0", &read_only)), ErrorCode::InvalidRequest);
     assert_eq!(alter(&mut world, ResourceKind::Broker, "", &[("log.retention.ms", set("9"))]), Ok(()));
-}
-
-#[test]
-fn producer_ids_are_never_handed_out_twice() {
-    let mut world = World::new(1);
-    let mut last = -1;
-    for _ in 0..3 {
-        let Reply::ProducerIds { first, count } =
-            world.execute(Command::AllocateProducerIds { broker: BrokerId(0) })
-        else {
-            panic!()
-        };
-        assert!(first.0 > last);
-        last = first.0 + count - 1;
-    }
 }
 
 #[test]
@@ -552,6 +545,7 @@ fn a_leader_changes_the_isr_and_every_error_has_kafkas_code() {
     let state = world.partition("t");
     let leader = state.leader.unwrap();
     let good = IsrChange {
+        confirms_handover: false,
         from: leader,
         leader_epoch: state.leader_epoch,
         partition_epoch: state.partition_epoch,
@@ -589,8 +583,10 @@ mod acls;
 mod balance;
 mod cuts;
 mod delegation;
+mod handovers;
 mod leaders;
 mod moves;
+mod producer_ids;
 mod quotas;
 mod roles;
 mod scram;

@@ -4,7 +4,7 @@ use super::names::{can_collide, check_topic_name, collide};
 use super::settings::Settings;
 use super::{Outcome, PARTITIONS_PER_REQUEST_MAX, Refusal, Reply, VolatileState, configs, tiers};
 use crate::health::Demotions;
-use crate::image::{Image, Topic};
+use crate::image::{FactorSource, Image, Topic};
 use crate::load::Loads;
 use crate::partition::{PartitionState, Preference};
 use crate::placement::{self, Location};
@@ -14,16 +14,16 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec;
 use alloc::vec::Vec;
-use base::{BrokerId, PartitionIndex, TopicId};
+use base::{BrokerId, PartitionIndex, TopicId, planted};
 use wire::ErrorCode;
 
-/// How many replicas a new topic gets.
+/// How many replicas new partitions get.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Factor {
-    /// The factor in the request.
-    Explicit(i16),
-    /// As many as the target allows; raised as brokers join.
-    Implicit,
+enum Factor {
+    /// This many, on unfenced brokers.
+    Exactly(i16),
+    /// This many, or one for each registered broker if those are fewer. An outage does not lower the number (E22).
+    UpTo(i16),
 }
 
 /// A topic to create.
@@ -35,6 +35,9 @@ pub struct NewTopic {
     pub partitions: i32,
     /// How many replicas; −1 for "implicit".
     pub replication_factor: i16,
+    /// For a topic that holds a copy or a result of another, whose factor it names: the topic gets the default if that is
+    /// higher, and fewer replicas if there are too few brokers.
+    pub is_factor_minimum: bool,
     /// A manual placement: partition numbers with their replicas; empty for none.
     pub assignments: Vec<(i32, Vec<BrokerId>)>,
     /// Its configs.
@@ -115,8 +118,11 @@ fn create_one(
 ) -> Outcome<(CreatedTopic, Vec<Record>)> {
     check_new_name(image, &topic.name)?;
     let config_records = configs::for_new_topic(&topic.name, &topic.configs)?;
+    let is_implicit =
+        topic.assignments.is_empty() && (topic.replication_factor == -1 || topic.is_factor_minimum);
+    let factor_source = FactorSource::of_new_topic(image, is_implicit);
     let replicas = if topic.assignments.is_empty() {
-        place_automatically(Settings::new(image, soft), placement, topic)?
+        place_automatically(Settings::new(image, soft), placement, topic, factor_source)?
     } else {
         place_manually(image, topic)?
     };
@@ -127,11 +133,10 @@ fn create_one(
         replication_factor: replicas.first().map_or(-1, |r| i16::try_from(r.len()).unwrap_or(i16::MAX)),
         configs: config_records.iter().filter_map(set_by).collect(),
     };
-    let implicit_factor = topic.assignments.is_empty() && topic.replication_factor == -1;
     let mut records = alloc::vec![Record::Topic {
         name: topic.name.as_str().into(),
         id,
-        implicit_factor,
+        factor_source,
         restored_from: None
     }];
     let preference =
@@ -191,6 +196,7 @@ fn place_automatically(
     settings: Settings<'_>,
     placement: &mut Placement<'_>,
     topic: &NewTopic,
+    source: FactorSource,
 ) -> Outcome<Vec<Vec<BrokerId>>> {
     let count = match topic.partitions {
         -1 => settings.partitions(),
@@ -211,16 +217,18 @@ fn place_automatically(
         ));
     }
     let factor = match topic.replication_factor {
-        -1 => Factor::Implicit,
-        factor if factor < 1 => {
+        factor if factor < 1 && factor != -1 => {
             return Err(Refusal::new(
                 ErrorCode::InvalidReplicationFactor,
                 "Replication factor must be larger than 0, or -1 to use the default value.",
             ));
         }
-        factor => Factor::Explicit(factor),
+        factor if source.is_implicit() => {
+            Factor::UpTo(factor.max(settings.target_factor(&topic.name, source)))
+        }
+        factor => Factor::Exactly(factor),
     };
-    placement.place(count, factor, settings.target_factor(&topic.name))
+    placement.place(count, factor)
 }
 
 fn place_manually(image: &Image, topic: &NewTopic) -> Outcome<Vec<Vec<BrokerId>>> {
@@ -294,6 +302,8 @@ struct Placement<'a> {
     brokers: Vec<Location<'a>>,
     /// Brokers whose disks are much fuller. They get a replica only if it needs them, or their rack.
     crowded: Vec<Location<'a>>,
+    /// Fenced brokers that are not cordoned. They get a replica only if there are too few others.
+    fenced: Vec<Location<'a>>,
     demotions: Demotions,
     next: usize,
 }
@@ -313,16 +323,21 @@ impl<'a> Placement<'a> {
         let all = by_turns_of_racks(image);
         let locations = all.iter().map(|id| Location::of(image, *id));
         let (crowded, brokers) = locations.partition(|broker| loads.is_avoided(broker.id, &all));
-        Self { brokers, crowded, demotions: Demotions::of(image), next: image.topic_count() }
+        let fenced =
+            image.brokers().filter(|broker| broker.fenced && !image.is_cordoned(broker) && !planted!(E22));
+        let fenced = fenced.map(|broker| Location::of(image, broker.id)).collect();
+        Self { brokers, crowded, fenced, demotions: Demotions::of(image), next: image.topic_count() }
     }
 
-    fn place(&mut self, count: i32, factor: Factor, target: i16) -> Outcome<Vec<Vec<BrokerId>>> {
+    fn place(&mut self, count: i32, factor: Factor) -> Outcome<Vec<Vec<BrokerId>>> {
         let usable = self.brokers.len() + self.crowded.len();
-        let wanted = match factor {
-            Factor::Explicit(factor) => usize::try_from(factor).unwrap_or(0),
-            Factor::Implicit => usize::try_from(target).unwrap_or(1).min(usable).max(1),
+        let (wanted, needed) = match factor {
+            Factor::Exactly(factor) => [usize::try_from(factor).unwrap_or(0); 2].into(),
+            Factor::UpTo(factor) => {
+                (usize::try_from(factor).unwrap_or(1).min(usable + self.fenced.len()).max(1), 1)
+            }
         };
-        if wanted > usable {
+        if needed > usable {
             return Err(Refusal::new(
                 ErrorCode::InvalidReplicationFactor,
                 format!(
@@ -345,6 +360,7 @@ impl<'a> Placement<'a> {
         let other = |k: usize| self.brokers[(start + 1 + (round + k) % (count - 1)) % count];
         let candidates = (0..count - 1).map(other).chain(self.crowded.iter().copied());
         let chosen = placement::place(vec![self.brokers[start]], width, candidates);
+        let chosen = placement::place(chosen, width, self.fenced.iter().copied());
         chosen.iter().map(|replica| replica.id).collect()
     }
 }
@@ -412,7 +428,10 @@ fn grow_one(image: &Image, placement: &mut Placement<'_>, wanted: &GrowTopic) ->
     let added = check_growth(topic, current, wanted.total)?;
     let width = topic.partitions.first().map_or(1, |partition| partition.replicas.len());
     let replicas = match &wanted.assignments {
-        None => placement.place(added, Factor::Explicit(i16::try_from(width).unwrap_or(1)), 1)?,
+        None => {
+            let factor = if topic.factor_source.is_implicit() { Factor::UpTo } else { Factor::Exactly };
+            placement.place(added, factor(i16::try_from(width).unwrap_or(1)))?
+        }
         Some(lists) if lists.len() != usize::try_from(added).unwrap_or(0) => {
             return Err(Refusal::new(
                 ErrorCode::InvalidReplicaAssignment,

@@ -7,7 +7,7 @@ use super::brokers::check_level;
 use super::topics::{check_assignment, check_new_name};
 use super::{CreatedTopic, Outcome, PARTITIONS_PER_REQUEST_MAX, Refusal, VolatileState, configs, tiers};
 use crate::config::{EPOCH_MARGIN, MIRROR_CUTS_KEY, STORAGE_LEVEL};
-use crate::image::{Image, Topic};
+use crate::image::{FactorSource, Image, Topic};
 use crate::partition::PartitionState;
 use crate::record::Record;
 use alloc::format;
@@ -88,7 +88,8 @@ pub(super) fn restore(
     let replication_factor = i16::try_from(states[0].replicas.len()).unwrap_or(i16::MAX);
     if !topic.validate_only {
         let (name, restored_from) = (topic.name.as_str().into(), Some(topic.deleted));
-        records.push(Record::Topic { name, id, implicit_factor: topic.implicit_factor, restored_from });
+        let factor_source = FactorSource::of_new_topic(image, topic.implicit_factor);
+        records.push(Record::Topic { name, id, factor_source, restored_from });
         let indexes = (0..).map(PartitionIndex);
         records.extend(indexes.zip(states).map(|(index, state)| Record::Partition {
             topic: id,

@@ -4,6 +4,7 @@
 //! `replicated` one their lowest log end. The in-sync replicas are those that the controller has confirmed; while a
 //! change is requested, both sets count (A8).
 
+use super::MinIsr;
 use super::state::{IsrChange, PartitionState};
 use crate::config::Durability;
 use alloc::collections::BTreeMap;
@@ -34,7 +35,7 @@ pub struct Rules {
     /// Whether records have to be flushed.
     pub durability: Durability,
     /// `min.insync.replicas`: with fewer in sync nothing more is committed.
-    pub min_isr: usize,
+    pub min_isr: MinIsr,
 }
 
 /// A change of the in-sync replicas that the controller has to confirm.
@@ -63,6 +64,8 @@ pub struct Leader {
     state: PartitionState,
     /// The requested in-sync replicas, each with its broker epoch at that time (A10).
     proposed: Option<Vec<(BrokerId, i64)>>,
+    /// Whether that request confirms a handover.
+    confirms_handover: bool,
     /// The followers that have fetched or reported.
     followers: BTreeMap<BrokerId, FollowerState>,
     high_watermark: EndOffset,
@@ -103,6 +106,7 @@ impl Leader {
             own,
             state: state.clone(),
             proposed: None,
+            confirms_handover: false,
             followers: BTreeMap::new(),
             high_watermark: high_watermark.min(own.log_end),
             flush_to: before.map_or(EndOffset::ZERO, |before| before.flush_to),
@@ -185,10 +189,19 @@ impl Leader {
         if isr == self.state.isr {
             return None;
         }
+        Some(self.request(&isr, false))
+    }
+
+    /// Returns the confirmation of a handover to send. `None` while a change is requested.
+    pub fn confirm_handover(&mut self) -> Option<Proposal> {
+        self.proposed.is_none().then(|| self.request(&self.state.isr.clone(), true))
+    }
+
+    fn request(&mut self, isr: &[BrokerId], confirms_handover: bool) -> Proposal {
         // An in-sync replica that has not reported yet is sent without an epoch.
         let epochs: Vec<_> = isr.iter().map(|id| (*id, self.broker_epoch_of(*id).unwrap_or(-1))).collect();
-        self.proposed = Some(epochs.clone());
-        Some(self.change(epochs))
+        (self.proposed, self.confirms_handover) = (Some(epochs.clone()), confirms_handover);
+        self.change(epochs)
     }
 
     /// The controller has decided on this state. Older states are ignored. Returns true when the high watermark moved.
@@ -223,6 +236,7 @@ impl Leader {
             leader_epoch: self.epoch,
             partition_epoch: self.state.partition_epoch,
             isr,
+            confirms_handover: self.confirms_handover,
         }
     }
 
@@ -242,6 +256,19 @@ impl Leader {
     #[must_use]
     pub fn log_end_of(&self, id: BrokerId) -> EndOffset {
         self.followers.get(&id).map_or(EndOffset::ZERO, |follower| follower.progress.log_end)
+    }
+
+    /// Whether every follower that may be in sync has the records before `end`, flushed or not.
+    #[must_use]
+    pub fn is_on_in_sync_followers(&self, end: EndOffset) -> bool {
+        self.high_watermark >= end
+            || self.maximal_isr().all(|id| id == self.own_id || self.log_end_of(id) >= end)
+    }
+
+    /// The in-sync replicas that a commit needs.
+    #[must_use]
+    pub fn required_isr(&self) -> usize {
+        self.rules.min_isr.required(&self.state)
     }
 
     /// The lowest log end of all replicas, in sync or not.
@@ -318,7 +345,7 @@ impl Leader {
 
     fn advance(&mut self) -> bool {
         // With too few in-sync replicas, the eligible ones must still have all committed records (KIP-966).
-        let enough = self.state.isr.len() >= self.rules.min_isr.min(self.state.replicas.len());
+        let enough = self.state.isr.len() >= self.required_isr();
         if !enough && !planted!(A11) {
             return false;
         }
@@ -362,7 +389,7 @@ mod tests {
 
     fn led_by(replicas: &[i32], durability: Durability, own: Progress, high_watermark: i64) -> Leader {
         let state = PartitionState::new(replicas.iter().copied().map(BrokerId).collect());
-        let rules = Rules { durability, min_isr: 1 };
+        let rules = Rules { durability, min_isr: MinIsr::Fixed(1) };
         Leader::new(BrokerId(replicas[0]), &state, rules, own, EndOffset(high_watermark))
     }
 
@@ -395,7 +422,7 @@ mod tests {
     fn a_stricter_durability_does_not_lower_the_high_watermark() {
         let mut leader = alone(Durability::Replicated);
         leader.appended(EndOffset(5));
-        leader.set_rules(Rules { durability: Durability::Flushed, min_isr: 1 });
+        leader.set_rules(Rules { durability: Durability::Flushed, min_isr: MinIsr::Fixed(1) });
         assert_eq!(leader.high_watermark(), EndOffset(5));
         leader.appended(EndOffset(8));
         assert_eq!(leader.high_watermark(), EndOffset(5));
@@ -482,7 +509,7 @@ mod tests {
     #[test]
     fn nothing_is_committed_below_min_insync_replicas() {
         let mut leader = led_by(&[1, 2], Durability::Replicated, at(9), 0);
-        leader.set_rules(Rules { durability: Durability::Replicated, min_isr: 2 });
+        leader.set_rules(Rules { durability: Durability::Replicated, min_isr: MinIsr::Fixed(2) });
         let change = leader.propose(&[], &[BrokerId(2)]).unwrap();
         let state = PartitionState::new(vec![BrokerId(1), BrokerId(2)]);
         let decided = state.change_isr(&change, 2, |_, _| true).unwrap();

@@ -8,12 +8,15 @@
 //! `tests/isr` explores all states of three replicas.
 
 mod follower;
+mod handover;
 mod leader;
+mod min_isr;
 mod moving;
 mod recovery;
 mod state;
 
 pub use follower::{EpochEnd, Epochs, Follower, LeaderResponse, Position, Step};
 pub use leader::{Incarnation, Leader, Progress, Proposal, Rules};
+pub use min_isr::MinIsr;
 pub use recovery::Outlook;
 pub use state::{IsrChange, IsrChangeError, PartitionState, Preference};

@@ -123,6 +123,7 @@ mod tests {
             leader_epoch: state.leader_epoch,
             partition_epoch: state.partition_epoch,
             isr: isr.iter().map(|id| (BrokerId(*id), -1)).collect(),
+            confirms_handover: false,
         };
         state.change_isr(&change, min_isr, |_, _| true).unwrap()
     }

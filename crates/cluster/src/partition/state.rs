@@ -22,6 +22,8 @@ pub struct PartitionState {
     pub elr: Vec<BrokerId>,
     /// The leader; `None` while no replica can lead.
     pub leader: Option<BrokerId>,
+    /// The replica that becomes the leader once the current one has confirmed the handover.
+    pub successor: Option<BrokerId>,
     /// Counts leaders.
     pub leader_epoch: LeaderEpoch,
     /// Counts changes of this state.
@@ -55,6 +57,8 @@ pub struct IsrChange {
     pub partition_epoch: i32,
     /// The new in-sync replicas, each with the broker epoch that the leader knows (KIP-903).
     pub isr: Vec<(BrokerId, i64)>,
+    /// The in-sync replicas have all acknowledged records, so the successor can lead.
+    pub confirms_handover: bool,
 }
 
 /// Why an [`IsrChange`] is refused.
@@ -84,6 +88,7 @@ impl PartitionState {
             removing: Vec::new(),
             elr: Vec::new(),
             leader,
+            successor: None,
             leader_epoch: LeaderEpoch(0),
             partition_epoch: 0,
             preference: Preference::Count,
@@ -129,7 +134,9 @@ impl PartitionState {
         }
         let isr: Vec<_> = change.isr.iter().map(|(id, _)| *id).collect();
         let is_alive = |id: BrokerId| is_eligible(id, -1);
-        Ok(self.with_isr(&isr, min_isr).moved_if_done(min_isr, is_alive).counted(self))
+        let next = self.with_isr(&isr, min_isr);
+        let next = if change.confirms_handover { next.with_successor_leading() } else { next };
+        Ok(next.moved_if_done(min_isr, is_alive).counted(self))
     }
 
     /// The state without `broker` as leader and in-sync replica, because it is fenced or stops. Its log is complete, so

@@ -3,7 +3,7 @@
 use crate::replica::{Fetched, Replica, Role};
 use base::{BrokerId, EndOffset, Rng};
 use cluster::config::Durability;
-use cluster::partition::{IsrChangeError, LeaderResponse, PartitionState, Rules, Step};
+use cluster::partition::{IsrChangeError, LeaderResponse, MinIsr, PartitionState, Rules, Step};
 use ottla_cluster as cluster;
 use std::rc::Rc;
 
@@ -185,7 +185,7 @@ impl World {
 
     fn learn(&mut self, at: usize) -> bool {
         // A broker that is fenced still follows the metadata.
-        let rules = Rules { durability: self.durability, min_isr: self.min_isr };
+        let rules = Rules { durability: self.durability, min_isr: MinIsr::Fixed(self.min_isr) };
         Rc::make_mut(&mut self.replicas[at]).learn(&self.state, rules)
     }
 

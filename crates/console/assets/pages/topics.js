@@ -193,20 +193,19 @@ export default function Topics() {
 
 /** Each default is explained by its effect. */
 function Create({ brokers }) {
-  const [typed, set] = useState({ name: '', partitions: '6', keep: '7 d', compact: false });
-  // How many brokers there are may be known later than the dialog opens.
-  const form = { replication: String(Math.min(3, brokers ?? 3)), ...typed };
-  const type = (e) => set({ ...typed, [e.target.name]: e.target.type === 'checkbox' ? e.target.checked : e.target.value });
+  const [form, set] = useState({ name: '', partitions: '6', replication: '', keep: '7 d', compact: false });
+  const type = (e) => set({ ...form, [e.target.name]: e.target.type === 'checkbox' ? e.target.checked : e.target.value });
   const kept = parseSpan(form.keep);
   const configs = form.compact
     ? { 'cleanup.policy': 'compact' }
     : kept !== null && kept !== 604800000
       ? { 'retention.ms': String(kept) }
       : {};
-  const whole = form.name && Number(form.partitions) > 0 && Number(form.replication) > 0 && (form.compact || kept !== null);
+  const replicas = form.replication === '' ? undefined : Number(form.replication);
+  const whole = form.name && Number(form.partitions) > 0 && (replicas ?? 1) > 0 && (form.compact || kept !== null);
   const plan = usePlan(
     'topics',
-    whole ? { name: form.name, partitions: Number(form.partitions), replication: Number(form.replication), configs } : null,
+    whole ? { name: form.name, partitions: Number(form.partitions), replication: replicas, configs } : null,
   );
   const close = () => settle({ create: null });
   const create = async (e) => {
@@ -215,11 +214,11 @@ function Create({ brokers }) {
     say(`${form.name} is created`);
     go(to(['topics', form.name]));
   };
-  const replicas = Number(form.replication);
   const command = [
     'ottla topic create',
     shell(form.name || 'NAME'),
-    `-p ${form.partitions} -r ${form.replication}`,
+    `-p ${form.partitions}`,
+    ...(replicas ? [`-r ${replicas}`] : []),
     ...Object.entries(configs).map(([k, v]) => `-c ${k}=${v}`),
   ];
   return html`<${Dialog} title="Create topic" onclose=${close}>
@@ -243,9 +242,9 @@ function Create({ brokers }) {
         ></label
       >
       <label
-        >Replicas<input name="replication" type="number" value=${form.replication} min="1" max=${brokers} required />
+        >Replicas<input name="replication" type="number" value=${form.replication} min="1" max=${brokers} placeholder="default" />
         <small
-          >${replicas === 1 ? 'The records are lost with the broker that has them.' : replicas === 2 ? 'Any one broker may fail without loss of records.' : 'Any one broker may fail, and the topic still accepts writes.'}</small
+          >${!replicas ? 'Unless the brokers set another default: one on each broker, up to three, also as the cluster grows.' : replicas === 1 ? 'The records are lost with the broker that has them.' : replicas === 2 ? 'Any one broker may fail without loss of records.' : 'Any one broker may fail, and the topic still accepts writes.'}</small
         ></label
       >
       ${

@@ -63,7 +63,10 @@ pub(crate) async fn create<C: Cluster>(session: &Session<C>, body: &Value) -> Re
         "configs": wanted["configs"],
     });
     if is_trial {
-        body["plan"] = plan::write(&body).into();
+        // A topic without a factor must not get the default as an explicit one, or it would not grow with the cluster.
+        let mut planned = body.clone();
+        planned["replication"] = wanted["replication"].clone();
+        body["plan"] = plan::write(&planned).into();
     } else {
         session.wait_until(|image| image.topic(name).is_some()).await;
     }

@@ -34,7 +34,12 @@ pub(super) fn image(racks: &[Option<&str>], topics: &[TestTopic<'_>]) -> Image {
     }
     for (name, first, partitions) in topics {
         let id = topic_id(*first);
-        replay(Record::Topic { name: Arc::from(*name), id, implicit_factor: false, restored_from: None });
+        replay(Record::Topic {
+            name: Arc::from(*name),
+            id,
+            factor_source: cluster::FactorSource::Explicit,
+            restored_from: None,
+        });
         for (index, replicas) in (0..).map(PartitionIndex).zip(*partitions) {
             let state = PartitionState::new(replicas.iter().copied().map(BrokerId).collect());
             replay(Record::Partition { topic: id, index, state });

@@ -81,7 +81,7 @@ pub(crate) fn metadata<'a>(arguments: impl Iterator<Item = (&'a str, &'a str)>) 
         replay(Record::Topic {
             name: name.as_str().into(),
             id: topic,
-            implicit_factor: false,
+            factor_source: cluster::FactorSource::Explicit,
             restored_from: None,
         });
         for index in 0..*partitions {

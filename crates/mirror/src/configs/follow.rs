@@ -3,9 +3,12 @@
 use super::{Changes, Configs};
 use base::planted;
 use cluster::config::{
-    ConfigKey, Effect, Layers, MIRROR_RETENTION_SOURCE, Overrides, Valid, is_hidden_unset, items, topic_keys,
+    self, ConfigKey, Effect, Layers, MIRROR_RETENTION_SOURCE, Overrides, Valid, is_hidden_unset, items,
+    topic_keys,
 };
+use cluster::partition::MinIsr;
 
+const MIN_ISR: &str = "min.insync.replicas";
 const CLEANUP: &str = "cleanup.policy";
 /// Limits that delete records. A negative value means no limit.
 const LIMITS: [&str; 2] = ["retention.bytes", "retention.ms"];
@@ -50,6 +53,10 @@ pub(crate) struct Rules<'a> {
     pub(crate) unchanged: &'a Overrides,
     /// The defaults of this cluster.
     pub(crate) layers: &'a Layers<'a>,
+    /// The replicas that the topic has here, or will get. They limit its minimum ISR.
+    pub(crate) replicas: usize,
+    /// The minimum ISR of a topic here if no setting has one.
+    pub(crate) default_min_isr: MinIsr,
     /// Ottla leaves its own keys out of DescribeConfigs when they are unset. Other systems do not have them.
     pub(crate) source_is_ottla: bool,
 }
@@ -76,6 +83,9 @@ pub fn restored_settings(
         is_copied: &|_| true,
         unchanged: &none,
         layers: &Layers { broker: &none, cluster: &none, fixed: defaults },
+        // The caller lowers the minimum ISR to the replicas.
+        replicas: usize::MAX,
+        default_min_isr: MinIsr::Fixed(1),
         source_is_ottla: true,
     };
     let followed = rules.follow(&Configs { effective: effective.clone(), explicit: explicit.clone() }, &none);
@@ -116,7 +126,8 @@ impl Rules<'_> {
             let value = after.clone().unwrap_or_else(|| self.default(key));
             if let Some(source) = theirs.effective.get(key.name)
                 && *source != value
-                && !(key.name == "flush.messages" && is_less_durable(key.name, source, &value))
+                && !(["flush.messages", MIN_ISR].contains(&key.name)
+                    && is_less_durable(key.name, source, &value))
             {
                 followed.differences.push(format!("{}={value} (source: {source})", key.name));
             }
@@ -132,6 +143,13 @@ impl Rules<'_> {
         let (before, default) = (here.get(key.name).cloned(), self.default(key));
         let current = before.as_deref().unwrap_or(&default);
         let Some(mut value) = nearest_valid(key, source) else { return before };
+        if key.name == MIN_ISR && amount(&value) > amount(&self.replicas.to_string()) {
+            value = self.replicas.to_string();
+            // It would still apply when the topic has more replicas, and a higher default with them.
+            if value == default {
+                return before;
+            }
+        }
         let may_lower = match self.retention {
             Retention::Source => true,
             Retention::Explicit => is_explicit && (here.is_empty() || !self.unchanged.contains_key(key.name)),
@@ -166,7 +184,13 @@ impl Rules<'_> {
     }
 
     fn default(&self, key: &ConfigKey) -> String {
-        self.layers.topic_value(&Overrides::new(), key.name).0.unwrap_or_default().trim().to_owned()
+        let none = Overrides::new();
+        match self.layers.topic_value(&none, key.name) {
+            (_, config::Source::Default) if key.name == MIN_ISR => {
+                self.default_min_isr.for_replicas(self.replicas).to_string()
+            }
+            (value, _) => value.unwrap_or_default().trim().to_owned(),
+        }
     }
 }
 
@@ -201,7 +225,7 @@ fn keeps_less(key: &str, value: &str, than: &str) -> bool {
 fn is_less_durable(key: &str, value: &str, than: &str) -> bool {
     match key {
         "flush.messages" => amount(value) > amount(than),
-        "min.insync.replicas" => amount(value) < amount(than),
+        MIN_ISR => amount(value) < amount(than),
         "unclean.leader.election.enable" => value == "true" && than != "true",
         _ => false,
     }
@@ -227,11 +251,38 @@ mod tests {
     }
 
     fn follow(retention: Retention, theirs: &Configs, here: &str) -> Followed {
+        follow_with_replicas(1, retention, theirs, here)
+    }
+
+    fn follow_with_replicas(replicas: usize, retention: Retention, theirs: &Configs, here: &str) -> Followed {
         let none = Overrides::new();
-        let layers = &Layers { broker: &none, cluster: &none, fixed: &none };
-        let is_copied = &|key: &str| key != "min.insync.replicas";
-        Rules { unchanged: &set("retention.bytes=7"), retention, is_copied, layers, source_is_ottla: true }
-            .follow(theirs, &set(here))
+        let rules = Rules {
+            unchanged: &set("retention.bytes=7"),
+            retention,
+            is_copied: &|_| true,
+            layers: &Layers { broker: &none, cluster: &none, fixed: &none },
+            replicas,
+            default_min_isr: MinIsr::Automatic,
+            source_is_ottla: true,
+        };
+        rules.follow(theirs, &set(here))
+    }
+
+    #[test]
+    fn a_copy_gets_the_minimum_isr_of_its_source_as_far_as_it_has_replicas() {
+        let cases = [
+            (1, 3, None, None),
+            (2, 3, None, None),
+            (3, 5, Some("3"), None),
+            (3, 2, Some("2"), Some("min.insync.replicas=2 (source: 3)")),
+            (2, 1, None, Some("min.insync.replicas=1 (source: 2)")),
+        ];
+        for (theirs, replicas, set, difference) in cases {
+            let theirs = source(&format!("min.insync.replicas={theirs}"), "");
+            let Followed { changes, differences } = follow_with_replicas(replicas, Source, &theirs, "");
+            assert_eq!(changes, Vec::from_iter(set.map(|it| (MIN_ISR.to_owned(), Some(it.to_owned())))));
+            assert_eq!(differences, Vec::from_iter(difference));
+        }
     }
 
     fn changes(retention: Retention, theirs: &Configs, here: &str) -> String {

@@ -88,6 +88,7 @@ impl StoppedNode {
             source,
             discards_newer: how.discards_newer,
             random: self.random_id()?,
+            now: crate::clock::Clock::new().now().wall,
         };
         let image = metadata.image.clone();
         let Some(plan) = metadata.plan_recovery(&logs, recovery).map_err(|error| self.failure(error))? else {
@@ -219,7 +220,7 @@ fn partitions(
 fn shrunk_topics(plan: &QuorumRecovery) -> BTreeMap<&str, (usize, bool)> {
     let shrunk = plan.partitions.iter().filter_map(|RecoveredPartition { topic, index, state, .. }| {
         let before = topic.partition(*index).filter(|before| before.replicas != state.replicas)?;
-        Some((&*topic.name, (before.target_replicas().len(), topic.implicit_factor)))
+        Some((&*topic.name, (before.target_replicas().len(), topic.factor_source.is_implicit())))
     });
     shrunk.collect()
 }

@@ -103,6 +103,8 @@ pub struct RequestPartitionData {
     pub leader_recovery_state: i8,
     /// `PartitionEpoch`, v0+.
     pub partition_epoch: i32,
+    /// `ConfirmsHandover`, v3+, tag 10000.
+    pub confirms_handover: bool,
     /// Tagged fields of later versions.
     pub unknown_tags: UnknownTags,
 }
@@ -120,9 +122,16 @@ impl Message for RequestPartitionData {
             },
             leader_recovery_state: r.i8()?,
             partition_epoch: r.i32()?,
+            confirms_handover: false,
             unknown_tags: UnknownTags::default(),
         };
-        r.unknown_tags(&mut m.unknown_tags)?;
+        r.tags(&mut m.unknown_tags, |r, tag| {
+            match tag {
+                10000 if v >= 3 => m.confirms_handover = r.bool()?,
+                _ => return Ok(false),
+            }
+            Ok(true)
+        })?;
         Ok(m)
     }
 
@@ -141,7 +150,13 @@ impl Message for RequestPartitionData {
         }
         w.i8(self.leader_recovery_state);
         w.i32(self.partition_epoch);
-        w.tags(0, &self.unknown_tags).finish();
+        if v < 3 {
+            w.lacks(self.confirms_handover, "ConfirmsHandover");
+        }
+        let t10000 = v >= 3 && self.confirms_handover;
+        let mut tags = w.tags(usize::from(t10000), &self.unknown_tags);
+        tags.field(t10000, 10000, |w| w.bool(self.confirms_handover));
+        tags.finish();
     }
 }
 
@@ -242,7 +257,7 @@ impl Message for TopicData {
 }
 
 /// Nested in the messages of this module, versions 2 to 3, flexible.
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct PartitionData {
     /// `PartitionIndex`, v0+.
     pub partition_index: i32,
@@ -266,8 +281,30 @@ pub struct PartitionData {
     pub adding_replicas: Vec<i32>,
     /// `RemovingReplicas`, v3+, tag 10003.
     pub removing_replicas: Vec<i32>,
+    /// `Successor`, v3+, tag 10004.
+    pub successor: i32,
     /// Tagged fields of later versions.
     pub unknown_tags: UnknownTags,
+}
+
+impl Default for PartitionData {
+    fn default() -> Self {
+        Self {
+            partition_index: 0,
+            error_code: 0,
+            leader_id: 0,
+            leader_epoch: 0,
+            isr: Vec::new(),
+            leader_recovery_state: 0,
+            partition_epoch: 0,
+            replicas: Vec::new(),
+            eligible_leader_replicas: Vec::new(),
+            adding_replicas: Vec::new(),
+            removing_replicas: Vec::new(),
+            successor: -1,
+            unknown_tags: UnknownTags::default(),
+        }
+    }
 }
 
 impl Message for PartitionData {
@@ -284,6 +321,7 @@ impl Message for PartitionData {
             eligible_leader_replicas: Vec::new(),
             adding_replicas: Vec::new(),
             removing_replicas: Vec::new(),
+            successor: -1,
             unknown_tags: UnknownTags::default(),
         };
         r.tags(&mut m.unknown_tags, |r, tag| {
@@ -292,6 +330,7 @@ impl Message for PartitionData {
                 10001 if v >= 3 => m.eligible_leader_replicas = r.array(true, 4, Reader::i32)?,
                 10002 if v >= 3 => m.adding_replicas = r.array(true, 4, Reader::i32)?,
                 10003 if v >= 3 => m.removing_replicas = r.array(true, 4, Reader::i32)?,
+                10004 if v >= 3 => m.successor = r.i32()?,
                 _ => return Ok(false),
             }
             Ok(true)
@@ -319,18 +358,27 @@ impl Message for PartitionData {
         if v < 3 {
             w.lacks(!self.removing_replicas.is_empty(), "RemovingReplicas");
         }
+        if v < 3 {
+            w.lacks(self.successor != -1, "Successor");
+        }
         let t10000 = v >= 3 && !self.replicas.is_empty();
         let t10001 = v >= 3 && !self.eligible_leader_replicas.is_empty();
         let t10002 = v >= 3 && !self.adding_replicas.is_empty();
         let t10003 = v >= 3 && !self.removing_replicas.is_empty();
+        let t10004 = v >= 3 && self.successor != -1;
         let mut tags = w.tags(
-            usize::from(t10000) + usize::from(t10001) + usize::from(t10002) + usize::from(t10003),
+            usize::from(t10000)
+                + usize::from(t10001)
+                + usize::from(t10002)
+                + usize::from(t10003)
+                + usize::from(t10004),
             &self.unknown_tags,
         );
         tags.field(t10000, 10000, |w| w.array(true, &self.replicas, |w, x| w.i32(*x)));
         tags.field(t10001, 10001, |w| w.array(true, &self.eligible_leader_replicas, |w, x| w.i32(*x)));
         tags.field(t10002, 10002, |w| w.array(true, &self.adding_replicas, |w, x| w.i32(*x)));
         tags.field(t10003, 10003, |w| w.array(true, &self.removing_replicas, |w, x| w.i32(*x)));
+        tags.field(t10004, 10004, |w| w.i32(self.successor));
         tags.finish();
     }
 }

@@ -90,6 +90,8 @@ pub struct CreatableTopic {
     pub assignments: Vec<CreatableReplicaAssignment>,
     /// `Configs`, v0+.
     pub configs: Vec<CreatableTopicConfig>,
+    /// `IsFactorMinimum`, v5+, tag 10000, ignorable.
+    pub is_factor_minimum: bool,
     /// Tagged fields of later versions.
     pub unknown_tags: UnknownTags,
 }
@@ -103,10 +105,17 @@ impl Message for CreatableTopic {
             replication_factor: r.i16()?,
             assignments: r.array(flexible, 6, |r| CreatableReplicaAssignment::decode(r, v))?,
             configs: r.array(flexible, 3, |r| CreatableTopicConfig::decode(r, v))?,
+            is_factor_minimum: false,
             unknown_tags: UnknownTags::default(),
         };
         if flexible {
-            r.unknown_tags(&mut m.unknown_tags)?;
+            r.tags(&mut m.unknown_tags, |r, tag| {
+                match tag {
+                    10000 => m.is_factor_minimum = r.bool()?,
+                    _ => return Ok(false),
+                }
+                Ok(true)
+            })?;
         }
         Ok(m)
     }
@@ -119,7 +128,10 @@ impl Message for CreatableTopic {
         w.array(flexible, &self.assignments, |w, x| x.encode(w, v));
         w.array(flexible, &self.configs, |w, x| x.encode(w, v));
         if flexible {
-            w.tags(0, &self.unknown_tags).finish();
+            let t10000 = self.is_factor_minimum;
+            let mut tags = w.tags(usize::from(t10000), &self.unknown_tags);
+            tags.field(t10000, 10000, |w| w.bool(self.is_factor_minimum));
+            tags.finish();
         } else {
             w.lacks_tags(&self.unknown_tags);
         }

@@ -322,7 +322,8 @@ mod alter_partition {
                 new_isr_with_epochs: if v >= 3 { s.array(|s| BrokerState::sample(s, v)) } else { Vec::new() },
                 leader_recovery_state: s.i8(),
                 partition_epoch: s.i32(),
-                unknown_tags: s.tags(true, 0),
+                confirms_handover: if v >= 3 { s.bool() } else { false },
+                unknown_tags: s.tags(true, 10001),
             }
         }
     }
@@ -364,7 +365,8 @@ mod alter_partition {
                 eligible_leader_replicas: if v >= 3 { s.array(|s| s.i32()) } else { Vec::new() },
                 adding_replicas: if v >= 3 { s.array(|s| s.i32()) } else { Vec::new() },
                 removing_replicas: if v >= 3 { s.array(|s| s.i32()) } else { Vec::new() },
-                unknown_tags: s.tags(true, 10004),
+                successor: if v >= 3 { s.i32() } else { -1 },
+                unknown_tags: s.tags(true, 10005),
             }
         }
     }
@@ -1235,7 +1237,8 @@ mod create_topics {
                 replication_factor: s.i16(),
                 assignments: s.array(|s| CreatableReplicaAssignment::sample(s, v)),
                 configs: s.array(|s| CreatableTopicConfig::sample(s, v)),
-                unknown_tags: s.tags(flexible, 0),
+                is_factor_minimum: if v >= 5 { s.bool() } else { false },
+                unknown_tags: s.tags(flexible, 10001),
             }
         }
     }
@@ -6041,7 +6044,8 @@ mod stored_metadata {
                 name: s.string(),
                 topic_id: s.uuid(),
                 implicit_factor: s.bool(),
-                unknown_tags: s.tags(true, 10001),
+                has_default_of_three: s.bool(),
+                unknown_tags: s.tags(true, 10003),
             }
         }
     }
@@ -6061,7 +6065,8 @@ mod stored_metadata {
                 directories: if v >= 1 { s.array(|s| s.uuid()) } else { Vec::new() },
                 eligible_leader_replicas: if v >= 2 { s.opt(v >= 2, |s| s.array(|s| s.i32())) } else { None },
                 last_known_elr: if v >= 2 { s.opt(v >= 2, |s| s.array(|s| s.i32())) } else { None },
-                unknown_tags: s.tags(true, 3),
+                successor: s.i32(),
+                unknown_tags: s.tags(true, 10004),
             }
         }
     }

@@ -294,7 +294,7 @@ impl Running<'_> {
             ];
             let new = NewTopic {
                 partitions: Some(1),
-                replication_factor: self.cluster.available_replicas(&self.task.state_topic)?,
+                replication_factor: self.cluster.replication_factor([&*self.task.state_topic])?,
                 configs: configs.map(|(key, value)| (key.to_owned(), value)).into(),
                 ..NewTopic::named(&name)
             };

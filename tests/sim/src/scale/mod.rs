@@ -282,7 +282,12 @@ fn measure_the_image(scale: Scale) -> u64 {
         if index.0 == 0 {
             let name = format!("topic-{}", at / PER_TOPIC).into();
             image.replay(
-                &Record::Topic { name, id, implicit_factor: false, restored_from: None },
+                &Record::Topic {
+                    name,
+                    id,
+                    factor_source: cluster::FactorSource::Explicit,
+                    restored_from: None,
+                },
                 &mut Delta::default(),
             );
         }

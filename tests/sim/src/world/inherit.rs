@@ -9,10 +9,15 @@ const ONE_IN: u64 = 8;
 /// All that is in an archive happened before this.
 const BEFORE: Span = Span::from_secs(120);
 
+/// Whether the nodes of a seed may begin with such files, and so at an earlier level with its defaults.
+pub(crate) fn may_inherit(seed: u64) -> bool {
+    Rng::new(seed).fork(8).chance(1, ONE_IN)
+}
+
 impl World {
     /// In some seeds the nodes were there before, in an earlier build.
     pub(super) fn begin_with_earlier_files(&mut self) -> Result<(), String> {
-        let is_drawn = Rng::new(self.options.seed).fork(8).chance(1, ONE_IN);
+        let is_drawn = may_inherit(self.options.seed);
         // What was written has as many replicas as a run has that loses disks.
         let fits = self.options.nodes == 1
             || (self.swarm.loses_disks() && self.layout.brokers() == self.options.nodes);

@@ -31,6 +31,12 @@ pub(super) fn long_history() -> Result<(), String> {
     run_script("python3", ["tests/interop/grey/long_history.py", "target/release/ottla"], &[])
 }
 
+/// Three nodes from the manual's file, under the faults of ordinary operation.
+pub(super) fn defaults() -> Result<(), String> {
+    let python = packages::environment("confluent")?;
+    run_script(&python.to_string_lossy(), ["tests/interop/grey/defaults.py", "target/debug/ottla"], &[])
+}
+
 fn run(arguments: &[&str]) -> Result<(), String> {
     let python = packages::environment("confluent")?;
     run_script(&python.to_string_lossy(), ["tests/interop/grey/main.py", "target/debug/ottla"], arguments)

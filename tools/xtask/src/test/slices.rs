@@ -184,6 +184,18 @@ pub(super) const SLICES: &[Slice] = &[
     },
     Slice {
         lane: Lane {
+            name: "process-defaults",
+            what: "three nodes without settings lose a disk, have a corrupt segment, restart, and retry a queue",
+            needs: "root procps java python ip",
+            minutes: 5,
+            stage: Some(Stage::Broker),
+            queue: Queue::Long,
+            run: grey::defaults,
+        },
+        rounds: 1,
+    },
+    Slice {
+        lane: Lane {
             name: "process-grey",
             what: "all grey failures",
             needs: "root loop-devices procps java python mkfs.ext4 strace nft faketime ip",

@@ -18,9 +18,6 @@ const KILLS: [usize; 2] = [4, 60];
 const LINES: usize = 5_000;
 const BETWEEN_KILLS: Duration = Duration::from_secs(5);
 const TOPICS: [&str; 6] = ["words", "orders", "payments", "counts", "windows", "joined"];
-/// So that the topics that Kafka Streams creates survive the loss of a node as well.
-const SAFE: &str = "default.replication.factor=3\nmin.insync.replicas=2";
-
 /// What the application sets for itself under the classic protocol, and a standby task.
 const STREAMS_GROUPS: &str = "group.streams.min.session.timeout.ms=6000\ngroup.streams.session.timeout.ms=6000\n\
 group.streams.min.heartbeat.interval.ms=1000\ngroup.streams.heartbeat.interval.ms=1000\ngroup.streams.num.standby.replicas=1";
@@ -138,7 +135,7 @@ fn run_with(protocol: &'static str, extent: Extent) -> Result<(), String> {
     let kills = extent.choose(KILLS[0], KILLS[1]);
     let lines = kills * LINES;
     let lane = root().join("target/lanes/streams");
-    let mut cluster = Cluster::start_in(&lane, 3, &format!("{SAFE}\n{STREAMS_GROUPS}"))?;
+    let mut cluster = Cluster::start_in(&lane, 3, STREAMS_GROUPS)?;
     for topic in TOPICS {
         cluster.cli(&["topic", "create", topic, "-p", "4"])?;
     }

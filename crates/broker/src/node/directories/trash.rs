@@ -205,7 +205,7 @@ impl Entry {
             topic_id: topic.id.0,
             deleted_at_ms: at.0,
             expires_at_ms: expires.0,
-            implicit_factor: topic.implicit_factor,
+            implicit_factor: topic.factor_source.is_implicit(),
             configs: configs.collect(),
             partitions: partitions.collect(),
             ..RetainedTopic::default()

@@ -168,6 +168,8 @@ pub enum MetadataMail {
     PeerHello(Identity),
     /// The process is about to end: other nodes take over leadership first.
     ControlledShutdown,
+    /// The followers have the records that this node has acknowledged, or the time for that is over.
+    FollowersCaughtUp,
     /// The reply to [`StorageMail::Update`].
     Storage(StorageProgress),
 }
@@ -222,6 +224,8 @@ pub enum GroupsMail {
 pub enum ReplicationMail {
     /// Followers that have flushed, and leaders whose in-sync replicas may have to change.
     Progress(Vec<Arc<Replica>>),
+    /// The process is about to end. The reply is [`MetadataMail::FollowersCaughtUp`].
+    Shutdown,
 }
 
 /// A message for the transactions owner.

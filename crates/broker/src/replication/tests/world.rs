@@ -327,6 +327,7 @@ impl World {
         let brokers: Vec<BrokerId> = replicas.iter().copied().map(id).collect();
         let configs = configs.iter().map(|(key, value)| ((*key).to_owned(), Some((*value).to_owned())));
         let topic = NewTopic {
+            is_factor_minimum: false,
             name: name.into(),
             partitions: -1,
             replication_factor: -1,

@@ -94,6 +94,24 @@ impl<T: Transport> Admin<T> {
         topic: NewTopic,
         replicas: &[Vec<i32>],
     ) -> Result<CreatedTopic, AdminError> {
+        self.create(topic, replicas, false).await
+    }
+
+    /// Creates a topic for the records of another, whose replication factor `topic` has. Ottla takes that as a minimum: it uses
+    /// its default if that is higher, and places fewer replicas if it has too few brokers.
+    ///
+    /// # Errors
+    /// As for [`Admin::create_topic`].
+    pub async fn create_derived_topic(&self, topic: NewTopic) -> Result<CreatedTopic, AdminError> {
+        self.create(topic, &[], true).await
+    }
+
+    async fn create(
+        &self,
+        topic: NewTopic,
+        replicas: &[Vec<i32>],
+        is_factor_minimum: bool,
+    ) -> Result<CreatedTopic, AdminError> {
         let assignment = |(partition_index, brokers): (i32, &Vec<i32>)| CreatableReplicaAssignment {
             partition_index,
             broker_ids: brokers.clone(),
@@ -111,6 +129,7 @@ impl<T: Transport> Admin<T> {
                 replication_factor: topic.replication_factor.unwrap_or(-1),
                 configs: topic.configs.iter().map(config).collect(),
                 assignments: (0..).zip(replicas).map(assignment).collect(),
+                is_factor_minimum,
                 ..CreatableTopic::default()
             }],
             timeout_ms: self.timeout_ms(),

@@ -54,7 +54,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
     row("controller.socket.timeout.ms", Kind::Int, Some("30000"), Valid::Any, Update::ReadOnly, None, Effect::None),
     row("cordoned.log.dirs", Kind::List, Some(""), Valid::Any, Update::PerBroker, None, Effect::Used("The log directories that get no new replicas, or * for all. If these are all, or the broker has only one, the broker gets none. Existing replicas stay.")),
     row("create.topic.policy.class.name", Kind::Class, None, Valid::Any, Update::ReadOnly, None, Effect::None),
-    row("default.replication.factor", Kind::Int, Some("1"), Valid::Any, Update::ReadOnly, None, Effect::Used("The target replication factor of a topic that is created without one; lower while the cluster has fewer brokers.")),
+    row("default.replication.factor", Kind::Int, Some("3"), Valid::Any, Update::Dynamic, None, Effect::Used("The target replication factor of the topics that were created without one. They have fewer replicas while the cluster has fewer brokers, and never lose any to a lower value. Unless the key is set, topics from before `ottla.version` 17 have the target 1.")),
     row("delete.topic.enable", Kind::Boolean, Some("true"), Valid::Any, Update::ReadOnly, None, Effect::Used("Whether topics may be deleted.")),
     row("initial.broker.registration.timeout.ms", Kind::Int, Some("60000"), Valid::Any, Update::ReadOnly, None, Effect::None),
     row("leader.imbalance.check.interval.seconds", Kind::Long, Some("300"), Valid::Any, Update::ReadOnly, None, Effect::Used("The interval between automatic preferred leader elections.")),

@@ -46,7 +46,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
     row("alter.log.dirs.replication.quota.window.num", Kind::Int, Some("11"), Valid::Any, Update::ReadOnly, None, Effect::None),
     row("alter.log.dirs.replication.quota.window.size.seconds", Kind::Int, Some("1"), Valid::Any, Update::ReadOnly, None, Effect::None),
     row("delete.records.purgatory.purge.interval.requests", Kind::Int, Some("1"), Valid::Any, Update::ReadOnly, None, Effect::None),
-    row("min.insync.replicas", Kind::Int, Some("1"), Valid::AtLeast(1), Update::Dynamic, None, Effect::Used("The minimum number of in-sync replicas (ISR) for a write with acks=all.")),
+    row("min.insync.replicas", Kind::Int, Some("1"), Valid::AtLeast(1), Update::Dynamic, None, Effect::Used("The minimum number of in-sync replicas (ISR) for a write with acks=all. Unless it is set, it is 2 for partitions with three or more replicas.")),
     row("num.replica.alter.log.dirs.threads", Kind::Int, None, Valid::Any, Update::ReadOnly, None, Effect::None),
     row("num.replica.fetchers", Kind::Int, Some("1"), Valid::Any, Update::Dynamic, None, Effect::None),
     row("producer.purgatory.purge.interval.requests", Kind::Int, Some("1000"), Valid::Any, Update::ReadOnly, None, Effect::None),

@@ -59,7 +59,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
     row("share.coordinator.load.buffer.size", Kind::Int, Some("5242880"), Valid::Any, Update::ReadOnly, None, Effect::None),
     row("share.coordinator.snapshot.update.records.per.snapshot", Kind::Int, Some("500"), Valid::Any, Update::ReadOnly, None, Effect::None),
     row("share.coordinator.state.topic.compression.codec", Kind::Int, Some("0"), Valid::Any, Update::ReadOnly, None, Effect::None),
-    row("share.coordinator.state.topic.min.isr", Kind::Short, Some("2"), Valid::Any, Update::ReadOnly, None, Effect::Used("The min.insync.replicas of `__share_group_state`.")),
+    row("share.coordinator.state.topic.min.isr", Kind::Short, Some("2"), Valid::Any, Update::ReadOnly, None, Effect::Used("`min.insync.replicas` of `__share_group_state` when the topic is created. If neither key is set, it is 1 until the topic has three replicas.")),
     row("share.coordinator.state.topic.num.partitions", Kind::Int, Some("50"), Valid::Any, Update::ReadOnly, None, Effect::Used("The number of partitions of `__share_group_state`.")),
     row("share.coordinator.state.topic.replication.factor", Kind::Short, Some("3"), Valid::Any, Update::ReadOnly, None, Effect::Used("The target replication factor of `__share_group_state`. If it is not set, offsets.topic.replication.factor applies.")),
     row("share.coordinator.state.topic.segment.bytes", Kind::Int, Some("104857600"), Valid::Any, Update::ReadOnly, None, Effect::Used("The segment size of `__share_group_state`, at least 1 MiB.")),

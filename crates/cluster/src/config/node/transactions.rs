@@ -61,7 +61,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
     row("transaction.partition.verification.enable", Kind::Boolean, Some("true"), Valid::Any, Update::Dynamic, None, Effect::None),
     row("transaction.remove.expired.transaction.cleanup.interval.ms", Kind::Int, Some("3600000"), Valid::AtLeast(1), Update::ReadOnly, None, Effect::Used("How often expired transactional ids are removed.")),
     row("transaction.state.log.load.buffer.size", Kind::Int, Some("5242880"), Valid::Any, Update::ReadOnly, None, Effect::None),
-    row("transaction.state.log.min.isr", Kind::Int, Some("2"), Valid::AtLeast(1), Update::ReadOnly, None, Effect::Used("`min.insync.replicas` of `__transaction_state` when the topic is created.")),
+    row("transaction.state.log.min.isr", Kind::Int, Some("2"), Valid::AtLeast(1), Update::ReadOnly, None, Effect::Used("`min.insync.replicas` of `__transaction_state` when the topic is created. If neither key is set, it is 1 until the topic has three replicas.")),
     row("transaction.state.log.num.partitions", Kind::Int, Some("50"), Valid::AtLeast(1), Update::ReadOnly, None, Effect::Used("How many partitions `__transaction_state` is created with.")),
     row("transaction.state.log.replication.factor", Kind::Short, Some("3"), Valid::AtLeast(1), Update::ReadOnly, None, Effect::Used("The target replication factor of `__transaction_state`.")),
     row("transaction.state.log.segment.bytes", Kind::Int, Some("104857600"), Valid::AtLeast(1), Update::ReadOnly, None, Effect::Used("The segment size of `__transaction_state`, at least 1 MiB.")),

@@ -15,6 +15,7 @@ pub(super) fn all_in_sync(world: &mut World, name: &str) {
     let topic = world.image.as_ref().unwrap().topic(name).unwrap().clone();
     for (index, state) in (0..).map(PartitionIndex).zip(&topic.partitions) {
         let change = IsrChange {
+            confirms_handover: false,
             from: state.leader.unwrap(),
             leader_epoch: state.leader_epoch,
             partition_epoch: state.partition_epoch,

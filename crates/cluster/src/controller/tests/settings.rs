@@ -15,6 +15,7 @@ fn upgraded() -> World {
     let configs = vec![("min.insync.replicas".into(), Some("2".into()))];
     world
         .create(NewTopic {
+            is_factor_minimum: false,
             name: "t".into(),
             partitions: 1,
             replication_factor: 2,

@@ -232,6 +232,7 @@ fn new_topic(topic: &TopicInfo, partitions: i32) -> NewTopic {
         name: topic.name.to_string(),
         partitions,
         replication_factor: if topic.replication_factor > 0 { topic.replication_factor } else { -1 },
+        is_factor_minimum: false,
         assignments: Vec::new(),
         configs: topic
             .topic_configs

@@ -245,6 +245,8 @@ pub struct TopicRecord {
     pub topic_id: Uuid,
     /// `ImplicitFactor`, v0+, tag 10000.
     pub implicit_factor: bool,
+    /// `HasDefaultOfThree`, v0+, tag 10002.
+    pub has_default_of_three: bool,
     /// Tagged fields of later versions.
     pub unknown_tags: UnknownTags,
 }
@@ -256,11 +258,13 @@ impl Message for TopicRecord {
             name: r.string(true)?,
             topic_id: r.uuid()?,
             implicit_factor: false,
+            has_default_of_three: false,
             unknown_tags: UnknownTags::default(),
         };
         r.tags(&mut m.unknown_tags, |r, tag| {
             match tag {
                 10000 => m.implicit_factor = r.bool()?,
+                10002 => m.has_default_of_three = r.bool()?,
                 _ => return Ok(false),
             }
             Ok(true)
@@ -273,8 +277,10 @@ impl Message for TopicRecord {
         w.string(true, &self.name);
         w.uuid(self.topic_id);
         let t10000 = self.implicit_factor;
-        let mut tags = w.tags(usize::from(t10000), &self.unknown_tags);
+        let t10002 = self.has_default_of_three;
+        let mut tags = w.tags(usize::from(t10000) + usize::from(t10002), &self.unknown_tags);
         tags.field(t10000, 10000, |w| w.bool(self.implicit_factor));
+        tags.field(t10002, 10002, |w| w.bool(self.has_default_of_three));
         tags.finish();
     }
 }
@@ -313,6 +319,8 @@ pub struct PartitionRecord {
     pub eligible_leader_replicas: Option<Vec<i32>>,
     /// `LastKnownElr`, v2+, nullable, tag 2.
     pub last_known_elr: Option<Vec<i32>>,
+    /// `Successor`, v0+, tag 10003.
+    pub successor: i32,
     /// Tagged fields of later versions.
     pub unknown_tags: UnknownTags,
 }
@@ -333,6 +341,7 @@ impl Default for PartitionRecord {
             directories: Vec::new(),
             eligible_leader_replicas: None,
             last_known_elr: None,
+            successor: -1,
             unknown_tags: UnknownTags::default(),
         }
     }
@@ -355,6 +364,7 @@ impl Message for PartitionRecord {
             directories: if v >= 1 { r.array(true, 16, Reader::uuid)? } else { Vec::new() },
             eligible_leader_replicas: None,
             last_known_elr: None,
+            successor: -1,
             unknown_tags: UnknownTags::default(),
         };
         r.tags(&mut m.unknown_tags, |r, tag| {
@@ -362,6 +372,7 @@ impl Message for PartitionRecord {
                 0 => m.leader_recovery_state = r.i8()?,
                 1 if v >= 2 => m.eligible_leader_replicas = r.opt_array(true, v >= 2, 4, Reader::i32)?,
                 2 if v >= 2 => m.last_known_elr = r.opt_array(true, v >= 2, 4, Reader::i32)?,
+                10003 => m.successor = r.i32()?,
                 _ => return Ok(false),
             }
             Ok(true)
@@ -394,10 +405,15 @@ impl Message for PartitionRecord {
         let t0 = self.leader_recovery_state != 0;
         let t1 = v >= 2 && self.eligible_leader_replicas.is_some();
         let t2 = v >= 2 && self.last_known_elr.is_some();
-        let mut tags = w.tags(usize::from(t0) + usize::from(t1) + usize::from(t2), &self.unknown_tags);
+        let t10003 = self.successor != -1;
+        let mut tags = w.tags(
+            usize::from(t0) + usize::from(t1) + usize::from(t2) + usize::from(t10003),
+            &self.unknown_tags,
+        );
         tags.field(t0, 0, |w| w.i8(self.leader_recovery_state));
         tags.field(t1, 1, |w| w.opt_array(true, self.eligible_leader_replicas.as_deref(), |w, x| w.i32(*x)));
         tags.field(t2, 2, |w| w.opt_array(true, self.last_known_elr.as_deref(), |w, x| w.i32(*x)));
+        tags.field(t10003, 10003, |w| w.i32(self.successor));
         tags.finish();
     }
 }

@@ -40,7 +40,7 @@ fn create(cx: &Context<'_>, topic: &str, is_compacted: bool) -> Result<(), Stop>
         ("max.message.bytes", &RECORD_BYTES_MAX.to_string()),
     ];
     let configs = configs.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
-    let replication_factor = cx.cluster.available_replicas(&cx.task.state_topic)?;
+    let replication_factor = cx.cluster.replication_factor([&*cx.task.state_topic])?;
     cx.cluster.create(NewTopic { partitions: Some(1), replication_factor, configs, ..NewTopic::named(topic) })
 }
 

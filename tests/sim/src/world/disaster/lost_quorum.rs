@@ -102,7 +102,13 @@ impl Disaster {
         let named = (!voters.map(id_of).eq(lost.iter().copied())).then_some(&lost[..]);
         self.offline(chosen, |this, dir| {
             let source = source.map(|index| this.metadata_of(index)).transpose()?;
-            let how = Recovery { lost: named, source, discards_newer: false, random: this.rng.uuid() };
+            let how = Recovery {
+                lost: named,
+                source,
+                discards_newer: false,
+                random: this.rng.uuid(),
+                now: this.world.wall().wall,
+            };
             let plan =
                 StoppedMetadata::read(dir).map_err(text)?.plan_recovery(&examine(dir)?, how).map_err(text)?;
             plan.map_or(Ok(()), |plan| plan.metadata.apply(dir).map_err(text))

@@ -112,7 +112,9 @@ impl Disaster {
             match (metadata.is_damaged(), metadata.is_alone()) {
                 (false, _) if metadata.log.losses.is_empty() => Ok(()),
                 (false, _) => dir.repair(&metadata.log).map_err(text),
-                (true, true) => metadata.plan(&logs, this.rng.uuid()).apply(dir).map_err(text),
+                (true, true) => {
+                    metadata.plan(&logs, this.rng.uuid(), this.world.wall().wall).apply(dir).map_err(text)
+                }
                 (true, false) => Err("the metadata of a single node are not repaired".to_owned()),
             }
         })

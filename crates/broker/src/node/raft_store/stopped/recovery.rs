@@ -24,6 +24,8 @@ pub struct Recovery<'a> {
     pub discards_newer: bool,
     /// Randomness for the id of the new quorum.
     pub random: Uuid,
+    /// The time, beyond which producer ids continue.
+    pub now: base::Timestamp,
 }
 
 /// What a recovery does.
@@ -139,7 +141,7 @@ impl StoppedMetadata {
             lost,
             survivors,
             partitions,
-            metadata: self.skip_ahead(logs, adopted),
+            metadata: self.skip_ahead(logs, adopted, how.now),
         }))
     }
 
@@ -260,7 +262,7 @@ impl StoppedMetadata {
 fn min_isr(image: &Image, topic: &Topic, state: &PartitionState) -> usize {
     let on = |id: &BrokerId| {
         let settings = image.broker(*id).and_then(|broker| broker.settings.clone()).unwrap_or_default();
-        image.topic_config(&topic.name, *id, settings.by_key()).min_insync_replicas as usize
+        image.topic_config(&topic.name, *id, settings.by_key()).min_isr.of(state)
     };
     state.replicas.iter().map(on).max().unwrap_or(1)
 }

@@ -6,8 +6,11 @@
 use super::StoppedMetadata;
 use crate::node::raft_store::StoreError;
 use crate::node::raft_store::files::{SNAPSHOT_FILE, STATE_FILE, State, write_snapshot, write_state};
-use base::{LeaderEpoch, PartitionIndex, ProducerId, TopicId, Uuid, planted};
-use cluster::config::{EPOCH_MARGIN, PRODUCER_ID_FLOOR_KEY, PRODUCER_ID_MARGIN, ResourceKind, STORAGE_LEVEL};
+use base::{LeaderEpoch, PartitionIndex, ProducerId, Timestamp, TopicId, Uuid, planted};
+use cluster::config::{
+    EPOCH_MARGIN, PRODUCER_ID_FLOOR_KEY, PRODUCER_ID_MARGIN, ResourceKind, STORAGE_LEVEL,
+    first_producer_id_at,
+};
 use cluster::controller::{FEATURES, OTTLA_VERSION};
 use cluster::{Image, PartitionState, Record, Resource, Topic};
 use quorum::{HardState, Membership, RaftId, SnapshotPoint};
@@ -39,12 +42,12 @@ impl StoppedMetadata {
     /// What a repair of a node that [is alone](Self::is_alone) gives. `logs` are all of its partitions. `random` is the id of the
     /// quorum if that is lost with the snapshot.
     #[must_use]
-    pub fn plan(mut self, logs: &[Verified], random: Uuid) -> MetadataRepair {
+    pub fn plan(mut self, logs: &[Verified], random: Uuid, now: Timestamp) -> MetadataRepair {
         if self.image.cluster_id.is_zero() {
             self.image.cluster_id = random;
         }
         let adopted = self.adopt_all(logs);
-        self.skip_ahead(logs, adopted)
+        self.skip_ahead(logs, adopted, now)
     }
 
     /// Adds the partitions whose creation is lost. No other broker may have replicas of them: it would delete those.
@@ -74,7 +77,8 @@ impl StoppedMetadata {
     }
 
     fn adopt(&mut self, name: &str, id: TopicId) {
-        self.apply(&Record::Topic { name: name.into(), id, implicit_factor: true, restored_from: None });
+        let factor_source = cluster::FactorSource::of_new_topic(&self.image, true);
+        self.apply(&Record::Topic { name: name.into(), id, factor_source, restored_from: None });
         let is_state =
             [cluster::OFFSETS_TOPIC, cluster::TRANSACTIONS_TOPIC, cluster::SCHEMAS_TOPIC].contains(&name);
         let settings: &[_] = match is_state {
@@ -90,11 +94,16 @@ impl StoppedMetadata {
     }
 
     /// Adds the margins, and makes this node the only member.
-    pub(super) fn skip_ahead(mut self, logs: &[Verified], adopted: Adopted) -> MetadataRepair {
+    pub(super) fn skip_ahead(
+        mut self,
+        logs: &[Verified],
+        adopted: Adopted,
+        now: Timestamp,
+    ) -> MetadataRepair {
         self.skip_epochs(logs);
         cluster::controller::distrust_tiers(&self.image).iter().for_each(|record| self.apply(record));
         let finalizes_features = self.restore_features();
-        self.skip_producer_ids(logs);
+        self.skip_producer_ids(logs, now);
         let Self { mut image, log, position, directory, term, .. } = self;
         // The snapshot covers the whole log, so the node ignores a log that an interrupted run has left.
         (image.index, image.term) =
@@ -129,8 +138,11 @@ impl StoppedMetadata {
     }
 
     /// Transactional ids get new producer ids too, which makes a margin for producer epochs unnecessary.
-    fn skip_producer_ids(&mut self, logs: &[Verified]) {
-        let used = logs.iter().map(|log| log.producer_id).fold(self.image.next_producer_id.0, i64::max);
+    fn skip_producer_ids(&mut self, logs: &[Verified], now: Timestamp) {
+        let used = logs
+            .iter()
+            .map(|log| log.producer_id)
+            .fold(self.image.next_producer_id.0.max(first_producer_id_at(now)), i64::max);
         if !planted!(E16) {
             self.image.next_producer_id = ProducerId(used.saturating_add(PRODUCER_ID_MARGIN));
         }
