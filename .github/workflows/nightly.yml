@@ -12,7 +12,13 @@ jobs:
     container:
       image: rust:1.100-bookworm
       options: --privileged --init --volume /dev:/dev
+      volumes:
+        - /usr/local/lib/android:/unused/android
+        - /usr/share/dotnet:/unused/dotnet
     steps:
+      - name: Make room for the builds and for the slice process-tiers
+        if: runner.environment == 'github-hosted'
+        run: find /unused -mindepth 2 -delete
       - uses: actions/checkout@v5
         with:
           # `cargo install --git` cannot clone a shallow checkout.

@@ -2,6 +2,7 @@
 
 Meanwhile nodes and MinIO are killed, and a fourth node joins. A Java consumer, a share group and a SQL query then have
 to read every record. Segments, objects and local retention have their default sizes. `TEST_SEED` chooses the victims.
+On a smaller disk, it writes as much as fits, but at least 3 GB.
 
 It has to run as root in new network, mount and PID namespaces, as the slice `process-tiers` does.
 """
@@ -28,6 +29,9 @@ SETTINGS = {
     "log.retention.check.interval.ms": 300_000,
 }
 OUTAGE_SECONDS = 20
+RECORD_BYTES, RECORDS_MIN, RECORDS_MAX = 10_000, 300_000, 1_000_000
+# The disks of four nodes, and room for logs and for uploads that are repeated.
+RESERVED_BYTES = 6 << 30
 
 
 class Store:
@@ -93,13 +97,22 @@ def check_query(cluster, records):
     columns = "COUNT(*) AS n, SUM(CAST($key AS BIGINT)) AS keys, SUM(CAST(CHAR_LENGTH($value) AS BIGINT)) AS bytes"
     command = [cluster.ottla, "sql", f"SELECT {columns} FROM {TOPIC}", "-b", cluster.brokers, "--output", "json"]
     output = subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout
-    expected = {"n": records, "keys": sum(range(records)), "bytes": records * 10_000}
+    expected = {"n": records, "keys": sum(range(records)), "bytes": records * RECORD_BYTES}
     assert json.loads(output.splitlines()[-1]) == expected, output
     print(f"the query has read {records} records", flush=True)
 
 
-def main(ottla, jars, records="1000000"):
-    records, root = int(records), Path(tempfile.mkdtemp(prefix="ottla-history-"))
+def records_that_fit(directory: Path) -> int:
+    records = (shutil.disk_usage(directory).free - RESERVED_BYTES) // RECORD_BYTES
+    needed = (RESERVED_BYTES + RECORDS_MIN * RECORD_BYTES) / 1e9
+    assert records >= RECORDS_MIN, f"{directory} needs {needed:.1f} GB of free space: set TMPDIR to a larger disk"
+    return min(records, RECORDS_MAX)
+
+
+def main(ottla, jars, records=None):
+    root = Path(tempfile.mkdtemp(prefix="ottla-history-"))
+    records = int(records or records_that_fit(root))
+    print(f"writing {records * RECORD_BYTES / 1e9:.1f} GB", flush=True)
     print(f"A failed run leaves the logs in {root}", file=sys.stderr)
     cluster, store = Cluster(ottla, root, 3, 2, SETTINGS), Store(root / "minio")
     for node in cluster.nodes:
