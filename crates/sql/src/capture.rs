@@ -28,7 +28,9 @@ impl Table {
         match key.as_str() {
             "hostname" => require(has_only("-._:"), "one host name or IP address")?,
             "port" => require(value.parse::<std::num::NonZeroU16>().is_ok(), "a number from 1 to 65535")?,
-            "password" => require(!value.contains('\0'), "text without NUL")?,
+            "password" | "debezium.database.sslrootcert" => {
+                require(!value.contains('\0'), "text without NUL")?
+            }
             "username" | "database-name" | "schema-name" | "table-name" | "debezium.publication.name" => {
                 let is_name = (1..64).contains(&value.len()) && !value.contains(char::is_control);
                 require(is_name, "a name of 1 to 63 bytes")?;

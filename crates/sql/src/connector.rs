@@ -18,6 +18,9 @@ impl Connector {
     }
 }
 
+/// The option of `http` and `opensearch` that names a file with a private CA.
+pub const CA_FILE_OPTION: &str = "ssl.ca.location";
+
 impl Table {
     /// Applies the options of `WITH`, and returns warnings about those without an effect.
     pub(crate) fn configure(&mut self, options: &[Setting]) -> Result<Vec<String>> {
@@ -71,6 +74,7 @@ impl Table {
         } else if key == "format" && self.connector != Connector::Jdbc {
             option.choose(&[("json", ())])?;
         } else if !is_header
+            && (key != CA_FILE_OPTION || self.connector == Connector::Jdbc)
             && !self.connector.level_10_options().contains(&key.as_str())
             && !self.connector.required().iter().chain(&["username", "password"]).any(|known| known == key)
         {

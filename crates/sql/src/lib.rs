@@ -21,6 +21,7 @@ mod topic;
 
 pub use avro::avro_schema;
 pub use catalog::{Catalog, Mode, Topic};
+pub use connector::CA_FILE_OPTION;
 pub use definition::{Definition, Secrets};
 pub use encoding::{Encoding, Envelope, Format, IGNORE_RECORD_KEY};
 pub use export::{Export, Exported, TopicFacts};

@@ -225,6 +225,9 @@ impl Manager<'_> {
     ) -> Result<()> {
         self.require_changes()?;
         self.require_level_10("a replication")?;
+        self.check_ca_options(
+            [&options.source].into_iter().chain(&options.target).map(|login| ("url", &*login.url)),
+        )?;
         let (old, others): (Vec<_>, Vec<_>) = self.find(None)?.into_iter().partition(|job| job.name == name);
         let done = match old.first() {
             None => "created",
@@ -292,6 +295,22 @@ impl Manager<'_> {
         self.notice(format!("{count} {} written to {topic}", if count == 1 { "record" } else { "records" }))
     }
 
+    /// A job can fail over to an earlier release, which rejects the options that name a CA.
+    fn check_ca_options<'o>(&self, mut options: impl Iterator<Item = (&'o str, &'o str)>) -> Result<()> {
+        let names_ca = |(key, value): (&str, &str)| {
+            key == sql::CA_FILE_OPTION
+                || key.ends_with(".sslrootcert")
+                || (key == "url" && value.contains("sslrootcert="))
+        };
+        if options.any(names_ca) && self.cluster.level()? < jobs::CA_FILE_LEVEL {
+            return Err(Error::new(format!(
+                "a CA file needs ottla.version {}: {FINALIZE}",
+                jobs::CA_FILE_LEVEL
+            )));
+        }
+        Ok(())
+    }
+
     /// Until the level is finalized, a job can fail over to an earlier release, which has to read its definition and its state.
     fn choose_format(&self, job: &Job, definition: &mut Definition) -> Result<()> {
         let new_option = |table: &sql::Table| {
@@ -300,6 +319,8 @@ impl Manager<'_> {
         if let Some(key) = job.inputs().chain([&job.target]).find_map(new_option) {
             self.require_level_10(&format!("the option '{key}'"))?;
         }
+        let options = job.inputs().chain([&job.target]).flat_map(|table| &table.options);
+        self.check_ca_options(options.map(|(key, value)| (&**key, &**value)))?;
         if self.cluster.level()? >= jobs::FORMAT_2_LEVEL {
             (definition.format, definition.began_in_format_2) = (Some(2), true);
             return Ok(());

@@ -40,6 +40,8 @@ def table_job(name: str, source: Address, target: Address, query: str = "") -> s
     options = {"connector": "postgres-cdc", "hostname": source.host, "port": source.port, **LOGIN}
     options |= {"database-name": "postgres", "table-name": "t"}
     options["debezium.database.sslmode"] = "verify-full" if query else "disable"
+    if ca := query.partition("sslrootcert=")[2]:
+        options["debezium.database.sslrootcert"] = ca
     return f"""CREATE TABLE t {COLUMNS} {with_options(options)}
         CREATE TABLE {name} {COLUMNS} {with_options(jdbc(target, query))} INSERT INTO {name} SELECT * FROM t;"""
 
@@ -125,6 +127,16 @@ class TableJobTest(Scenario):
         for server, expected in ((self.source, {True}), (self.target, {True}), (stranger, set())):
             logins = re.findall("authorized: user=shop.*", server.process.log.read_text())
             self.assertEqual({"SSL enabled" in login for login in logins}, expected, logins)
+
+    def test_a_connection_trusts_the_private_ca_that_it_names(self) -> None:
+        private = self.certificate("private")
+        self.source, self.target = self.database("source", private), self.database("target", private)
+        source, target = (by_name(server.address) for server in (self.source, self.target))
+        self.node = Node(self.stack, {"ottla.sql.allowed.targets": f"{source},{target}"})
+        self.node.sql(self.statement(JOB, source, target, f"{VERIFY}&sslrootcert={private.with_suffix('.ca')}"))
+        self.await_equal()
+        self.source.sql(UPDATE)
+        self.await_equal()
 
     def test_rows_are_equal_after_each_server_was_killed(self) -> None:
         self.start()

@@ -1,5 +1,6 @@
 //! The connectors to other systems. Values and names from records are only ever data in their requests.
 
+mod authorities;
 mod excerpt;
 mod http;
 mod index_name;

@@ -1,12 +1,13 @@
 //! POST requests to an allowed target, without proxies and redirects.
 
+use super::authorities;
 use super::excerpt::excerpt;
 use crate::clock;
 use crate::connector::targets::Targets;
 use crate::stop::Stop;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use sql::{Error, HEADER_PREFIX, Result, Table};
+use sql::{CA_FILE_OPTION, Error, HEADER_PREFIX, Result, Table};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, UNIX_EPOCH};
 use ureq::config::Config;
@@ -27,6 +28,8 @@ pub(super) const CONCURRENCY_MAX: usize = 64;
 pub(super) struct Address {
     pub(super) url: Uri,
     headers: HeaderMap,
+    /// A file with CAs that count besides those of the system.
+    ca_file: Option<String>,
 }
 
 pub(super) struct Client {
@@ -89,7 +92,7 @@ impl Address {
                 .ok_or_else(|| Error::new(format!("the header {name} or its value is not allowed")))?;
             headers.insert(name, value);
         }
-        Ok(Self { url, headers })
+        Ok(Self { url, headers, ca_file: table.options.get(CA_FILE_OPTION).cloned() })
     }
 
     /// Without its path, which may be a secret.
@@ -104,10 +107,12 @@ impl Address {
     pub(super) fn open(self, targets: &Targets) -> Result<Client, Stop> {
         let (host, port) = host_and_port(&self.url);
         targets.check(host, port)?;
-        let roots = (self.url.scheme_str() == Some("https"))
-            .then(rustls_native_certs::load_native_certs)
-            .unwrap_or_default();
-        let roots = roots.certs.iter().map(|root| Certificate::from_der(root).to_owned()).collect();
+        let mut roots =
+            if self.url.scheme_str() == Some("https") { authorities::of_system() } else { Vec::new() };
+        if let Some(file) = &self.ca_file {
+            roots.extend(authorities::in_file(file).map_err(Stop::Retry)?);
+        }
+        let roots = roots.iter().map(|root| Certificate::from_der(root).to_owned()).collect();
         let tls = TlsConfig::builder()
             .root_certs(RootCerts::Specific(Arc::new(roots)))
             .unversioned_rustls_crypto_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()));

@@ -1,5 +1,6 @@
 //! The address of a database and a login, and connections for queries.
 
+use crate::connector::authorities;
 use crate::connector::excerpt::excerpt;
 use crate::connector::targets::Targets;
 use crate::stop::Stop;
@@ -21,6 +22,8 @@ pub(crate) struct Server {
     pub(crate) user: String,
     pub(crate) password: String,
     pub(crate) has_tls: bool,
+    /// As in libpq, the CAs in this file replace those of the system for this server.
+    pub(crate) ca_file: Option<String>,
 }
 
 /// A server that a job may reach.
@@ -54,15 +57,23 @@ impl Server {
         let url =
             url.filter(|url| url.port().is_some() || url.authority().map(|all| all.as_str()) == url.host());
         let url = url.ok_or_else(|| Error::new(format!("expected a '{key}' such as jdbc:postgresql://HOST:5432/DATABASE; other databases are not supported")))?;
-        let has_tls = match url.query() {
-            None | Some("sslmode=disable") => false,
-            Some("sslmode=require" | "sslmode=verify-ca" | "sslmode=verify-full" | "ssl=true") => true,
-            Some(other) => {
-                return Err(Error::new(format!(
-                    "'{other}' in the '{key}' is not supported: expected sslmode=disable or sslmode=verify-full"
-                )));
+        let (mut has_tls, mut ca_file) = (false, None);
+        for parameter in url.query().into_iter().flat_map(|query| query.split('&')) {
+            match parameter.split_once('=') {
+                Some(("sslmode", "disable")) => has_tls = false,
+                Some(("sslmode", "require" | "verify-ca" | "verify-full") | ("ssl", "true")) => {
+                    has_tls = true
+                }
+                Some(("sslrootcert", file)) => {
+                    ca_file = Some(percent_decode_str(file).decode_utf8_lossy().into_owned())
+                }
+                Some(_) | None => {
+                    return Err(Error::new(format!(
+                        "'{parameter}' in the '{key}' is not supported: expected sslmode=disable or sslmode=verify-full"
+                    )));
+                }
             }
-        };
+        }
         Ok(Self {
             host: url.host().unwrap_or_default().trim_matches(['[', ']']).to_owned(),
             port: url.port_u16().unwrap_or(5_432),
@@ -70,10 +81,16 @@ impl Server {
             user: user.to_owned(),
             password: password.to_owned(),
             has_tls,
+            ca_file,
         })
     }
 
     pub(crate) fn allowed_for(self, task: &Task) -> Result<Allowed, Stop> {
+        if self.ca_file.is_some() && !self.has_tls {
+            return Err(
+                Error::new("sslrootcert has no effect without TLS: set the sslmode to verify-full").into()
+            );
+        }
         let targets = Targets::of(task)?;
         targets.check(&self.host, self.port).map(|()| Allowed { server: self, targets })
     }
@@ -87,7 +104,7 @@ impl std::fmt::Display for Server {
 
 impl Allowed {
     pub(crate) async fn connect(&self) -> Result<Connection, String> {
-        let (Server { host, port, database, user, password, has_tls }, mut config) =
+        let (Server { host, port, database, user, password, has_tls, ca_file }, mut config) =
             (&self.server, Config::new());
         config.dbname(database).user(user).password(password).application_name("ottla-sql").port(*port);
         config.ssl_mode(if *has_tls { SslMode::Require } else { SslMode::Disable });
@@ -99,7 +116,9 @@ impl Allowed {
         }
         let mut roots = rustls::RootCertStore::empty();
         if *has_tls {
-            roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+            let trusted =
+                ca_file.as_deref().map_or_else(|| Ok(authorities::of_system()), authorities::in_file)?;
+            roots.add_parsable_certificates(trusted);
         }
         let tls = rustls::ClientConfig::builder_with_provider(Arc::new(
             rustls::crypto::aws_lc_rs::default_provider(),

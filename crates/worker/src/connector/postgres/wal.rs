@@ -5,6 +5,7 @@ use super::quoting::{
 };
 use super::server::{Allowed, Server};
 use crate::clock;
+use crate::connector::authorities;
 use crate::stop::Stop;
 use bytes::Bytes;
 use pg_walstream::{
@@ -158,10 +159,12 @@ impl Session {
         subject: &str,
         is_replication: bool,
     ) -> Result<Self, Stop> {
-        let Server { host, port, database, user, password, has_tls } = server.clone();
+        let Server { host, port, database, user, password, has_tls, ca_file } = server.clone();
         let addresses = targets.addresses(&host, port)?;
         let address = addresses.first().filter(|_| !targets.names(&host, port));
-        let roots = openssl_probe::probe().cert_file.filter(|_| has_tls);
+        // The library would read a device or a pipe too.
+        ca_file.as_deref().map(authorities::in_file).transpose().map_err(Stop::Retry)?;
+        let roots = ca_file.map(Into::into).or_else(|| openssl_probe::probe().cert_file).filter(|_| has_tls);
         let settings = [
             ("host", Some(address.map_or(host, |address| address.ip().to_string()))),
             ("user", Some(user)),

@@ -36,7 +36,8 @@ impl Database {
             table.option("port").parse().unwrap_or_default(),
             table.option("debezium.database.sslmode") != "disable",
         );
-        let allowed = Server { host, port, database, user, password, has_tls }.allowed_for(task)?;
+        let ca_file = table.options.get("debezium.database.sslrootcert").cloned();
+        let allowed = Server { host, port, database, user, password, has_tls, ca_file }.allowed_for(task)?;
         Ok(Self { table: table.clone(), slot, publication, suffix: suffix(table, task), allowed })
     }
 
