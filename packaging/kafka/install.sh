@@ -18,6 +18,8 @@ mkdir -p /opt/kafka/{bin,config/kraft,logs} /opt/bitnami/{kafka/{bin,config/cert
     /etc/confluent /mnt/shared/config /bitnami/kafka/{config,data} /docker-entrypoint-initdb.d \
     /data /var/{lib/kafka/data,log/kafka} /tmp/{kafka,kraft-combined}-logs
 cp -r apache /etc/kafka/docker
+# A container without any settings reads this copy, and gets the default of log.dirs.
+sed -i /^log.dirs=/d /etc/kafka/docker/server.properties
 cp -r confluent /etc/confluent/docker
 cp -r bitnami /opt/bitnami/scripts/kafka
 for directory in /opt/kafka/config{,/kraft} /etc/kafka{,/kraft} /opt/bitnami/kafka/config; do

@@ -38,11 +38,11 @@ write_settings() {
     printf '%s\n' "$GENERATED" "$settings" > "$(settings_file "$1")"
 }
 
-# Prints the default of log.dirs: one of Kafka's own if it is a volume, or else the image's volume.
+# Prints the default of log.dirs: one of Kafka's own if it is a volume or has a node, or else the image's volume.
 default_log_dirs() {
     local directory
     for directory in /tmp/{kafka,kraft-combined}-logs; do
-        if mountpoint -q "$directory"; then
+        if mountpoint -q "$directory" || [[ -f $directory/meta.properties ]]; then
             echo "$directory"
             return
         fi

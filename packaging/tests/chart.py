@@ -28,6 +28,9 @@ ALL_VALUES = {
     "volumes": [{"name": "tls", "secret": {"secretName": "tls"}}],
     "volumeMounts": [{"name": "tls", "mountPath": "/tls"}],
     "podAnnotations": {"example.org/team": "shop"},
+    "podLabels": {"azure.workload.identity/use": True},
+    "serviceAccount": {"name": "tiers", "annotations": {"eks.amazonaws.com/role-arn": "arn:aws:iam::1:role/tiers"}},
+    "networkPolicy": {"clients": [], "monitoring": [{"namespaceSelector": {"matchLabels": {"team": "sre"}}}]},
     "nodeSelector": {"disk": "ssd"},
     "tolerations": [{"key": "dedicated", "operator": "Exists"}],
 }
@@ -49,7 +52,8 @@ def request(path: str, body: dict[str, Any] | None = None) -> tuple[int, str]:
 
 def validate(one: dict[str, Any], expected: int = 201) -> None:
     group = "api" if one["apiVersion"] == "v1" else "apis"
-    path = f"/{group}/{one['apiVersion']}/namespaces/shop/{one['kind'].lower()}s"
+    plural = f"{one['kind'].lower()}s".replace("policys", "policies")
+    path = f"/{group}/{one['apiVersion']}/namespaces/shop/{plural}"
     status, text = request(f"{path}?dryRun=All&fieldValidation=Strict", one)
     assert status == expected, text
 

@@ -16,6 +16,7 @@ import sys
 import threading
 import time
 from types import MappingProxyType
+from typing import Any
 
 import yaml
 from machine import PACKAGING, ROOT, consume, isolate, produce_and_consume, run, status, until
@@ -284,6 +285,34 @@ def service_variables(service, address):
     return {f"{prefix}_{name}": value for name, value in variables.items()}
 
 
+def the_helm_chart_limits_access_and_takes_a_workload_identity() -> None:
+    def render(values: str) -> dict[str, Any]:
+        chart = [PACKAGING / "helm/ottla", "--set=image=ottla"]
+        rendered = run(HELM, "template", "ottla", *chart, "-f", "-", input=values)
+        return {one["kind"]: one for one in yaml.safe_load_all(rendered)}
+
+    def peers(objects: dict[str, Any], number: int) -> list[Any]:
+        def is_open(rule: dict[str, Any]) -> bool:
+            ports = rule.get("ports", [{"port": number}])
+            return any(it["port"] <= number <= it.get("endPort", it["port"]) for it in ports)
+
+        rules = objects["NetworkPolicy"]["spec"]["ingress"]
+        assert all(rule["from"] for rule in rules), "a rule without peers admits everybody"
+        return [peer for rule in rules if is_open(rule) for peer in rule["from"]]
+
+    objects = render("{}")
+    nodes = {"podSelector": objects["StatefulSet"]["spec"]["selector"]}
+    assert objects["NetworkPolicy"]["spec"]["podSelector"] == nodes["podSelector"]
+    assert peers(objects, 9093) == [nodes]
+    assert all(peers(objects, port) == [nodes, {"podSelector": {}}] for port in (9092, 8080, 8081))
+    assert peers(render("networkPolicy: {clients: []}"), 9092) == [nodes]
+
+    objects = render("{serviceAccount: {annotations: {role: tiers}}, podLabels: {azure.workload.identity/use: true}}")
+    pod, account = objects["StatefulSet"]["spec"]["template"], objects["ServiceAccount"]["metadata"]
+    assert (pod["spec"]["serviceAccountName"], account["annotations"]) == (account["name"], {"role": "tiers"})
+    assert pod["metadata"]["labels"]["azure.workload.identity/use"] == "true"
+
+
 def the_helm_chart_runs_a_cluster():
     # One node is no voter, and Helm reads numbers of a file as floating point.
     values = "{image: ottla, replicas: 4, config: {log.retention.ms: 604800000, auto.create.topics.enable: false}}"
@@ -334,6 +363,7 @@ for test in (
     the_image_runs_dev_and_keeps_its_volume,
     the_image_runs_server_for_the_variables_of_kafka,
     the_compose_file_runs_a_cluster,
+    the_helm_chart_limits_access_and_takes_a_workload_identity,
     the_helm_chart_runs_a_cluster,
 ):
     began = time.monotonic()

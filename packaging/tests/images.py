@@ -108,6 +108,10 @@ def the_plain_image_runs_dev() -> None:
     ]
     node = Container(EMPTY, EMPTY, *libraries, image="localhost/ottla").start().wait_for("Try it")
     produce_and_consume(lambda *words, **options: run(*node.command("/ottla", *words), **options), "127.0.0.1:9092")
+    # Without CA certificates, the client of an https store cannot be built.
+    store = ["remote.storage.url=s3://bucket", "store.endpoint=https://127.0.0.1:1"]
+    store += ["store.access.key.id=test", "store.secret.access.key=test"]
+    run(*node.command("/ottla", "config", "check", *(f"--set=ottla.{setting}" for setting in store)))
 
 
 def the_usual_health_checks_pass_without_any_settings() -> None:
@@ -124,6 +128,7 @@ def the_usual_health_checks_pass_without_any_settings() -> None:
         /opt/bitnami/kafka/bin/kafka-topics.sh {SERVER} --list
         /bin/kafka-metadata-quorum {SERVER} describe --status
         kafka-metadata-quorum --bootstrap-controller localhost:9093 describe --status
+        test -f /var/lib/kafka/data/meta.properties
         ottla sql 'SELECT 1'""")
     node.carries_records()
 
@@ -218,6 +223,22 @@ def the_data_is_in_the_mounted_volume() -> None:
         assert any(volume.rglob("meta.properties"))
 
 
+def a_file_without_log_dirs_uses_the_volume() -> None:
+    script = f"kafka-storage format -t {ID} -c /node.properties && exec kafka-server-start /node.properties"
+    node = Container(EMPTY, {"/node.properties": "node.id=1"}).start("sh", "-c", script).wait_for()
+    assert ID in node.shell("cat /var/lib/kafka/data/meta.properties")
+
+
+def the_network_between_nodes_is_trusted() -> None:
+    login = 'org.apache.kafka.common.security.scram.ScramLoginModule required username="node" password="secret";'
+    variables = {
+        **SCRAM,
+        "KAFKA_CONTROLLER_QUORUM_VOTERS": "1@localhost:9093,2@localhost:9094",
+        "KAFKA_LISTENER_NAME_CLIENT_SCRAM___SHA___512_SASL_JAAS_CONFIG": login,
+    }
+    Container(variables).start().wait_for("not in a cluster yet")
+
+
 def a_mounted_file_is_read_and_not_overwritten() -> None:
     edited_copy = "# Generated from the variables at each start.\nnum.partitions=2"
     node = Container(NODE, {"/opt/kafka/config/server.properties": edited_copy}).start()
@@ -279,6 +300,8 @@ def main() -> None:
         the_first_user_comes_from_a_mounted_script_and_logs_in_by_jaas,
         bitnamis_variables_configure_the_node_and_its_clients,
         the_data_is_in_the_mounted_volume,
+        a_file_without_log_dirs_uses_the_volume,
+        the_network_between_nodes_is_trusted,
         a_mounted_file_is_read_and_not_overwritten,
         a_node_without_its_quorum_does_not_report_that_it_is_ready,
     ):

@@ -27,10 +27,29 @@ minReadySeconds: 60
 
 clusterDomain: cluster.local
 
+# Only the nodes reach port 9093. The lists have peers of a NetworkPolicy, and an empty one admits no other pod.
+# The policy has an effect only if the cluster's network plug-in enforces it.
+networkPolicy:
+  enabled: true
+  # They reach all other ports, without a login unless `config` requires one. The default is the pods of the same namespace.
+  clients:
+    - podSelector: {}
+  # They reach port 8080, which has the metrics.
+  monitoring: []
+
+# For workload identity, with which the nodes reach a bucket without a stored key.
+serviceAccount:
+  # Otherwise the pods use an account that exists.
+  create: true
+  # Empty for the name of the StatefulSet, or without `create` for the namespace's default account.
+  name: ""
+  annotations: {}
+
 # These are added to the pod as they are.
 env: []
 volumes: []
 volumeMounts: []
 podAnnotations: {}
+podLabels: {}
 nodeSelector: {}
 tolerations: []

@@ -7,6 +7,10 @@ app.kubernetes.io/name: ottla
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end }}
 
+{{- define "ottla.serviceAccount" -}}
+{{ .Values.serviceAccount.name | default (.Values.serviceAccount.create | ternary (include "ottla.name" .) "default") }}
+{{- end }}
+
 {{/* What follows the name of a pod in its host name. */}}
 {{- define "ottla.domain" -}}
 {{ include "ottla.name" . }}-nodes.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}

@@ -15,8 +15,13 @@ spec:
   template:
     metadata:
       labels: {{- include "ottla.labels" . | nindent 8 }}
+        {{- range $name, $value := .Values.podLabels }}
+        {{ quote $name }}: {{ quote $value }}
+        {{- end }}
       annotations: {{ toJson .Values.podAnnotations }}
     spec:
+      serviceAccountName: {{ include "ottla.serviceAccount" . }}
+      # Workload identity does not use the token for the Kubernetes API.
       automountServiceAccountToken: false
       # A node takes up to 5 s to hand over its partitions, and 30 s for the requests in progress.
       terminationGracePeriodSeconds: 45
