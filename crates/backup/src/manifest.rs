@@ -249,7 +249,9 @@ impl Resource {
             Some(ResourceKind::MirrorLink) => "the link",
             Some(ResourceKind::Role) => "the role",
             Some(ResourceKind::SqlJob) => "the job",
-            Some(ResourceKind::Topic) | None => "the resource",
+            Some(ResourceKind::Topic | ResourceKind::ConsoleUser | ResourceKind::MirroredAcls) | None => {
+                "the resource"
+            }
         };
         format!("{kind} {}", self.name)
     }

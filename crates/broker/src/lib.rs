@@ -41,6 +41,7 @@ pub use coordinator::group::{REDRIVE_GROUP, is_redrive_group};
 pub use coordinator::transaction::{State as TransactionState, codec as transaction_codec};
 pub use founding::Founding;
 pub use metadata::Metadata;
+pub use node::anonymous::ClientAuthentication;
 pub use node::authorizer::{
     Action, AllowAll, Authorizer, CLUSTER_NAME, Operation, ResourceType, StandardAuthorizer,
 };

@@ -479,7 +479,12 @@ impl TestCluster {
         self.send_on((id, conn), version, request)
     }
 
-    /// The same over a connection that is open.
+    /// Connects to the listener between nodes, as a client does.
+    pub(crate) fn connect_to_peer_listener(&mut self, id: usize) -> ConnId {
+        self.connect_by(id - 1, PEER)
+    }
+
+    /// Sends a request over a connection that is open.
     pub(crate) fn send_on<R: Request>(
         &mut self,
         (id, conn): (usize, ConnId),

@@ -5,6 +5,7 @@
 
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Command};
+use cluster::config::Overrides;
 use server::settings;
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -13,6 +14,9 @@ use std::path::PathBuf;
 const SWITCH: &str = "OTTLA_CONTAINER";
 /// The image's own volume.
 const VOLUME: &str = "/data";
+/// The volume of the image with Kafka's tools.
+const TOOLS_VOLUME: &str = "/var/lib/kafka/data";
+const KAFKA_DEFAULT: &str = "/tmp/kafka-logs";
 /// Where Compose files for Kafka's images mount a volume, and the data directory in it.
 const KAFKA_VOLUMES: [(&str, &str); 6] = [
     ("/var/lib/kafka/data", "/var/lib/kafka/data"),
@@ -29,10 +33,33 @@ const PUBLISHED: &str = "127.0.0.1";
 /// The arguments of this process, in a container with the image's defaults.
 pub(crate) fn arguments(command: fn() -> Command) -> Vec<OsString> {
     let given = std::env::args_os().collect();
-    if std::env::var_os(SWITCH).is_none_or(|value| value.is_empty()) {
+    if !is_in_image() {
         return given;
     }
     Container::of_process().complete(&command(), given)
+}
+
+/// The `log.dirs` of Kafka's tools in an image, for a file that names no data directory. Kafka's own default counts only if it is a
+/// volume or has a node.
+pub(crate) fn default_for_tools(given: &Overrides) -> Option<(String, String)> {
+    if !is_in_image() || server::names_data_dir(given) {
+        return None;
+    }
+    let is_used = is_mounted(KAFKA_DEFAULT) || has_node(KAFKA_DEFAULT);
+    Some(("log.dirs".to_owned(), if is_used { KAFKA_DEFAULT } else { TOOLS_VOLUME }.to_owned()))
+}
+
+fn is_in_image() -> bool {
+    std::env::var_os(SWITCH).is_some_and(|value| !value.is_empty())
+}
+
+fn is_mounted(path: &str) -> bool {
+    let mounts = std::fs::read("/proc/self/mounts").unwrap_or_default();
+    String::from_utf8_lossy(&mounts).lines().any(|line| line.split(' ').nth(1) == Some(path))
+}
+
+fn has_node(directory: &str) -> bool {
+    std::path::Path::new(directory).join("meta.properties").exists()
 }
 
 /// What the defaults depend on.
@@ -48,12 +75,8 @@ impl Container {
     fn of_process() -> Self {
         let variables = std::env::vars_os()
             .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
-        let mounts = std::fs::read("/proc/self/mounts").unwrap_or_default();
-        let mounts = String::from_utf8_lossy(&mounts);
-        let is_mounted = |path| mounts.lines().any(|line| line.split(' ').nth(1) == Some(path));
         // A node stays in the image's volume once it is there.
-        let has_node = std::path::Path::new(VOLUME).join("meta.properties").exists();
-        let mounted = KAFKA_VOLUMES.into_iter().find(|(path, _)| is_mounted(*path) && !has_node);
+        let mounted = KAFKA_VOLUMES.into_iter().find(|(path, _)| is_mounted(path) && !has_node(VOLUME));
         Self {
             variables: variables.collect(),
             has_earlier_node: server::is_from_earlier_release(VOLUME.as_ref()),
@@ -67,7 +90,11 @@ impl Container {
         let Ok(matches) = command.clone().try_get_matches_from(&arguments) else { return arguments };
         let defaults = match matches.subcommand() {
             Some(("dev", dev)) => dev_defaults(dev),
-            Some(("server", server)) => self.server_defaults(server),
+            Some(("server", server)) => self.server_defaults(server, "config"),
+            Some(("config", config)) => config
+                .subcommand_matches("check")
+                .map(|check| self.server_defaults(check, "file"))
+                .unwrap_or_default(),
             Some(_) | None => Vec::new(),
         };
         arguments.extend(defaults.into_iter().map(OsString::from));
@@ -94,10 +121,11 @@ impl Container {
             || (settings::has_kafka_variables(self.variables.iter().cloned()) && !self.has_earlier_node)
     }
 
-    fn server_defaults(&self, server: &ArgMatches) -> Vec<String> {
-        let file = server.get_one::<PathBuf>("config").map(|file| settings::read_file(file));
+    /// `file` is the id of the argument that names the config file.
+    fn server_defaults(&self, server: &ArgMatches, file: &str) -> Vec<String> {
+        let file = server.get_one::<PathBuf>(file).map(|file| settings::read_file(file));
         // A default would override the keys of a file that cannot be read here.
-        let Ok(mut given) = file.unwrap_or_else(|| Ok(Default::default())) else { return Vec::new() };
+        let Ok(mut given) = file.unwrap_or_else(|| Ok(Overrides::new())) else { return Vec::new() };
         let sets = server.get_many::<String>("set").into_iter().flatten();
         given.extend(sets.filter_map(|set| settings::parse_set(set).ok()));
         given.extend(settings::in_variables(&self.variables));
@@ -185,6 +213,7 @@ mod tests {
     fn variables_of_kafka_select_server_unless_an_earlier_image_has_used_the_volume() {
         assert_eq!(completed(KAFKA, false, "--set a=b"), "server --set a=b --set=log.dirs=/data");
         assert_eq!(completed(KAFKA, true, ""), format!("dev {DEV}"));
+        assert_eq!(completed(KAFKA, false, "config check"), "config check --set=log.dirs=/data");
     }
 
     #[test]

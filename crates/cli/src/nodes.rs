@@ -127,7 +127,7 @@ fn address(host: &str, port: u16, at: u16, held: &mut Vec<TcpListener>) -> io::R
 fn is_local(common: &Common) -> bool {
     let mut addresses =
         [&common.listen, &common.http, &common.schema_registry].into_iter().chain(&common.advertise);
-    addresses.all(|(host, _)| server::dev::is_loopback(host))
+    addresses.all(|(host, _)| cluster::config::is_loopback(host))
         && !common.settings.iter().any(|(key, _)| key.ends_with("listeners"))
 }
 

@@ -14,7 +14,7 @@ pub(crate) enum User {
     List(List),
     /// Create a user, or change its password, which is read from the terminal or from standard input.
     Set(Set),
-    /// Delete users. Their connections stay open until they must re-authenticate.
+    /// Delete users. Their connections, delegation tokens and console logins end.
     Delete(Delete),
 }
 
@@ -117,6 +117,19 @@ impl Delete {
                 admin.delete_scram_user(name, user.mechanism).await?;
             }
             say(&format!("deleted {name}"))?;
+        }
+        // Other clusters have no jobs, and the users are deleted in any case.
+        for job in jobs::describe(&admin, None).await.unwrap_or_default() {
+            if job
+                .owner
+                .strip_prefix("User:")
+                .is_some_and(|owner| self.names.iter().any(|name| name == owner))
+            {
+                note(&format!(
+                    "warning: the job {0} still runs with the permissions of {1}. End it with `ottla job delete {0}`, or replace it as another user",
+                    job.name, job.owner
+                ));
+            }
         }
         Ok(())
     }

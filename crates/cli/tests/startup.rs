@@ -127,3 +127,70 @@ fn help_and_man_pages_show_no_value_from_the_environment() {
         assert!(code == 0 && out.contains("OTTLA_") && !out.contains("hunter2"), "{line}: {out}");
     }
 }
+
+#[test]
+fn a_new_node_needs_a_data_directory_and_one_below_tmp_is_a_finding() {
+    // The descriptor keeps the program within reach if it was built below /tmp.
+    let script = r#"ip link set lo up
+        exec 3< "$0"
+        mount -t tmpfs tmpfs /tmp
+        mount -t proc proc /proc
+        cd /tmp
+        ottla=/proc/self/fd/3
+        $ottla server 2>&1 | grep 'log.dirs is not set'
+        test ! -e kafka-logs
+        for flag in --set=log.dirs=/tmp/kafka-logs ""; do
+            $ottla server $flag > out & until grep -qs kafka= out; do sleep 0.05; done
+            $ottla doctor | grep -c 'the system may clear' || true
+            kill $!; wait; rm out
+        done"#;
+    let namespaces = ["--map-root-user", "--net", "--mount", "--pid", "--fork", "--kill-child"];
+    let mut command = Command::new("timeout");
+    command.args(["-s", "KILL", "120", "unshare"]).args(namespaces).args(["sh", "-ec", script, OTTLA]);
+    let (code, out, log) = crate::harness::run(&mut command, "");
+    assert!(code == 0 && out.ends_with("\n0\n1\n"), "{out}{log}");
+}
+
+#[test]
+fn a_store_that_lacks_a_ca_or_a_supported_identity_names_what_works() {
+    let home = tempfile::tempdir().unwrap();
+    assert!(run(home.path(), "secure init . --host localhost").0);
+    fs::write(home.path().join("federated.json"), r#"{"type":"external_account"}"#).unwrap();
+    // The check sends no request, and the system has no CAs.
+    let check = |url: &str, variables: &str, more: &[&str]| {
+        let variables = variables.split(' ').filter_map(|pair| pair.split_once('='));
+        let mut command = Command::new(OTTLA);
+        command
+            .env("SSL_CERT_FILE", "/dev/null")
+            .env_remove("SSL_CERT_DIR")
+            .env_remove("AWS_CA_BUNDLE")
+            .envs(variables)
+            .current_dir(&home);
+        command.args([
+            "config",
+            "check",
+            "--set=log.dirs=data",
+            &format!("--set=ottla.remote.storage.url={url}"),
+        ]);
+        let (code, _, error) = crate::harness::run(command.args(more), "");
+        (code == 0, error)
+    };
+    let private_ca = ["--set=ottla.store.ca.file=ca.pem"];
+    for (url, variables) in [
+        ("s3://bucket", "AWS_ENDPOINT_URL=https://127.0.0.1:1 AWS_ACCESS_KEY_ID=a AWS_SECRET_ACCESS_KEY=b"),
+        (
+            "az://bucket",
+            "AZURE_STORAGE_ENDPOINT=https://127.0.0.1:1 AZURE_STORAGE_ACCOUNT_NAME=a AZURE_STORAGE_TOKEN=b",
+        ),
+    ] {
+        let (is_valid, error) = check(url, variables, &[]);
+        assert!(!is_valid && error.contains("ca-certificates"), "{error}");
+        assert_eq!(check(url, variables, &private_ca), (true, String::new()));
+    }
+    let variables = "GOOGLE_BASE_URL=https://127.0.0.1:1 GOOGLE_APPLICATION_CREDENTIALS=federated.json";
+    let (_, error) = check("gs://bucket", variables, &private_ca);
+    assert!(
+        error.contains("key file of a service account") && error.contains("ottla.store.instance.credentials"),
+        "{error}"
+    );
+}

@@ -61,6 +61,12 @@ impl DelegationTokens {
         self.0.values()
     }
 
+    /// True if one is a copy of the other, and neither has changed since. It takes constant time.
+    #[must_use]
+    pub fn is_same(&self, other: &Self) -> bool {
+        self.0.ptr_eq(&other.0)
+    }
+
     /// True if there are none.
     #[must_use]
     pub fn is_empty(&self) -> bool {

@@ -35,6 +35,12 @@ impl ScramUsers {
         self.0.get(&(user.into(), mechanism)).map(|stored| &stored.credential)
     }
 
+    /// True if one is a copy of the other, and neither has changed since. It takes constant time.
+    #[must_use]
+    pub fn is_same(&self, other: &Self) -> bool {
+        self.0.ptr_eq(&other.0)
+    }
+
     /// All credentials, by user.
     pub fn iter(&self) -> impl Iterator<Item = (&Arc<str>, ScramMechanism, &Credential)> {
         self.0.iter().map(|((user, mechanism), stored)| (user, *mechanism, &*stored.credential))

@@ -252,7 +252,8 @@ pub fn registry_error(body: &str) -> String {
 }
 
 /// The response to a request without a login.
-fn login_needed() -> Response {
+#[must_use]
+pub fn login_needed() -> Response {
     let error = json!({ "name": "SASL_AUTHENTICATION_FAILED", "says": "A login is needed" });
     Response::Json(401, json!({ "error": error, "login": true }).to_string())
 }

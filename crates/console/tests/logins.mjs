@@ -68,8 +68,9 @@ try {
   for (const id of [1, 2, 3]) await until(`node ${id} refuses the old login`, async () => (await status(id, 'me', alice)) === 401);
   await cluster.kill(1);
   assert.equal(await status(3, 'me', admin), 200, 'a login outlasts the node that has made it');
-  await send(3, 'logout', admin, {});
+  await until('the logout is stored', async () => (await status(3, 'logout', admin, {})) === 200);
   assert.equal(await status(3, 'me', admin), 401);
+  await until('the other node refuses the cookie', async () => (await status(2, 'me', admin)) === 401);
   console.log(`ok     a login counts on all nodes, with the rights of its user (${(performance.now() / 1000).toFixed(1)} s)`);
 } finally {
   await cluster.stop();

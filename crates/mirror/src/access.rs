@@ -1,23 +1,17 @@
 //! Lets ACLs, quotas and users follow those of the other cluster, so that clients may do the same here after a fail-over.
-//!
-//! Only ACLs that name a copied topic or group are copied: one for `*` would reach topics that have nothing to do with the
-//! link.
 
+mod acls;
 mod users;
 
 use crate::link::Link;
 use crate::node::{Node, TIMEOUT, is_in_charge};
-use crate::plan;
 use broker::View;
 use broker::loggers::MIRRORS;
+use client::ClientQuota;
 use client::Transport as _;
 use client::core::Target;
-use client::{Acl, AclFilter, AdminError, ClientQuota, ErrorCode, PatternType, ResourceType};
-use cluster::config::MIRROR_SOURCE_KEY;
-use std::collections::BTreeMap;
 use std::time::Duration;
 use wire::alter_client_quotas::{AlterClientQuotasRequest, EntityData, OpData, RequestEntryData};
-use wire::create_acls::{AclCreation, CreateAclsRequest};
 
 /// How often they are copied.
 const COPY_EVERY: Duration = Duration::from_secs(30);
@@ -32,13 +26,13 @@ pub(crate) async fn follow<N: Node>(link: &Link<N>) -> String {
     }
     tokio::time::sleep(BEGIN_AFTER).await;
     // What was copied last, so that nothing is sent again.
-    let (mut acls, mut quotas) = (Vec::new(), Vec::new());
+    let (mut acls, mut quotas) = (acls::Mirrored::new(), Vec::new());
     loop {
         let view = link.node.view();
         if is_in_charge(&view) {
             let copied = async {
                 if link.settings.copies_acls {
-                    copy_acls(link, &view, &mut acls).await?;
+                    acls::synchronize(link, &view, &mut acls).await?;
                 }
                 if link.settings.copies_quotas {
                     copy_quotas(link, &mut quotas).await?;
@@ -52,7 +46,7 @@ pub(crate) async fn follow<N: Node>(link: &Link<N>) -> String {
                 copy_users(link, &view).await;
             }
         } else {
-            (acls, quotas) = (Vec::new(), Vec::new());
+            (acls, quotas) = (acls::Mirrored::new(), Vec::new());
         }
         tokio::time::sleep(COPY_EVERY).await;
     }
@@ -69,59 +63,6 @@ async fn copy_users<N: Node>(link: &Link<N>, view: &View) {
             state.not_copied_users = not_copied;
         }
     });
-}
-
-async fn copy_acls<N: Node>(link: &Link<N>, view: &View, last: &mut Vec<Acl>) -> Result<(), String> {
-    let filter = AclFilter { pattern: Some(PatternType::Literal), ..AclFilter::default() };
-    let all = match link.source.describe_acls(&filter).await {
-        Ok(all) => all,
-        // The other cluster has no ACLs, or does not show them to the user of the link.
-        Err(AdminError::Refused {
-            code: ErrorCode::SecurityDisabled | ErrorCode::ClusterAuthorizationFailed,
-            ..
-        }) => return Ok(()),
-        Err(error) => return Err(error.to_string()),
-    };
-    let names = copied_topics(view, &link.name);
-    let groups_follow = link.settings.copies_offsets && link.settings.prefix.is_empty();
-    let here = |mut acl: Acl| match acl.resource {
-        ResourceType::Topic => {
-            acl.name.clone_from(names.get(&acl.name)?);
-            Some(acl)
-        }
-        ResourceType::Group => (groups_follow && link.settings.groups.has(&acl.name)).then_some(acl),
-        ResourceType::Cluster
-        | ResourceType::TransactionalId
-        | ResourceType::DelegationToken
-        | ResourceType::User => None,
-    };
-    let wanted: Vec<Acl> = all.into_iter().filter(|acl| acl.name != "*").filter_map(here).collect();
-    let new: Vec<&Acl> = wanted.iter().filter(|acl| !last.contains(acl)).collect();
-    if !new.is_empty() {
-        create_acls(&link.node, &new).await?;
-    }
-    *last = wanted;
-    Ok(())
-}
-
-/// The copies of a link, by the name of the topic in the other cluster.
-fn copied_topics(view: &View, link: &str) -> BTreeMap<String, String> {
-    let names = plan::copies(view, link).map(|(topic, set)| {
-        let here = topic.name.to_string();
-        (set.get(MIRROR_SOURCE_KEY).cloned().unwrap_or_else(|| here.clone()), here)
-    });
-    names.collect()
-}
-
-async fn create_acls<N: Node>(node: &N, acls: &[&Acl]) -> Result<(), String> {
-    let creations = acls.iter().map(|acl| AclCreation::from(*acl)).collect();
-    let request = CreateAclsRequest { creations, ..CreateAclsRequest::default() };
-    let response =
-        node.gateway().call(Target::Any, request, TIMEOUT).await.map_err(|error| error.to_string())?;
-    let codes = response.results.iter().map(|result| ErrorCode::from_code(result.error_code));
-    // A cluster without an authorizer has no use for them.
-    let mut failed = codes.filter(|code| !code.is_none() && *code != ErrorCode::SecurityDisabled);
-    failed.next().map_or(Ok(()), |code| Err(code.to_string()))
 }
 
 async fn copy_quotas<N: Node>(link: &Link<N>, last: &mut Vec<ClientQuota>) -> Result<(), String> {

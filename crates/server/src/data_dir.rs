@@ -1,7 +1,8 @@
 //! Detects who created a data directory: Kafka, an earlier release, or another node.
 
 use crate::ServerError;
-use cluster::config::NodeConfig;
+use broker::health::Finding;
+use cluster::config::{NodeConfig, Overrides, data_dirs};
 use seglog::dir::{LogDir, find_kafka_file};
 use seglog::disk::{DiskError, RealDisk};
 use seglog::durable::write_small;
@@ -11,6 +12,30 @@ use std::path::Path;
 const SETTINGS_MARK: &str = "ottla-settings";
 /// A directory belongs to a cluster once it has this file.
 const IDENTITY: &str = "meta.properties";
+
+/// The error for a new node whose settings name no data directory.
+pub(crate) const UNNAMED: &str = "log.dirs is not set, and Kafka's default is below /tmp, which the system clears. Name a directory on a \
+    durable disk, such as log.dirs=/var/lib/ottla";
+
+/// Kafka's default directory, if the settings name none.
+pub(crate) fn unnamed(settings: &Overrides) -> Option<String> {
+    let default = data_dirs(&Overrides::new()).into_iter().next();
+    default.filter(|_| !names_data_dir(settings))
+}
+
+/// Whether settings choose a data directory.
+#[must_use]
+pub fn names_data_dir(settings: &Overrides) -> bool {
+    ["log.dirs", "log.dir"].iter().any(|key| settings.get(*key).is_some_and(|value| !value.trim().is_empty()))
+}
+
+/// The finding of a node that is already stored in Kafka's default directory.
+pub(crate) fn temporary(dir: &str) -> Finding {
+    Finding::warning(
+        format!("log.dirs is not set, so the data is in {dir}, which the system may clear"),
+        "Stop the node, move the directory to a durable disk, and set log.dirs to it",
+    )
+}
 
 /// True unless the directory belongs to a cluster.
 pub(crate) fn is_new(path: &Path) -> bool {

@@ -2,10 +2,9 @@
 //! loopback addresses. It also tiers to a directory beside its partitions. A setting of the user replaces each, also if it is empty.
 
 use broker::loggers::NODE;
-use cluster::config::{NodeConfig, Overrides, REMOTE_URL_KEY, SUSPEND_ON_START_KEY};
+use cluster::config::{NodeConfig, Overrides, REMOTE_URL_KEY, SUSPEND_ON_START_KEY, is_loopback};
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write as _};
-use std::net::IpAddr;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use tls::SecretKeys;
@@ -33,12 +32,6 @@ pub fn cluster_defaults(directory: &Path, given: &Overrides, is_local: bool) -> 
         defaults.extend(store_in(directory).map(|url| store_defaults(url, given)).unwrap_or_default());
     }
     Ok(defaults)
-}
-
-/// True for `localhost` and for loopback addresses. Other names are not resolved.
-#[must_use]
-pub fn is_loopback(host: &str) -> bool {
-    host.eq_ignore_ascii_case("localhost") || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
 }
 
 /// Adds the defaults of a single node. They depend on the data directory and the listeners, which any source

@@ -50,6 +50,6 @@ mod watchdog;
 pub use arenas::{TRIM_THRESHOLD_BYTES, can_shrink_arenas};
 pub use broker::loggers::Levels;
 pub use console::{FileFormat, FileRecord, RecordFile};
-pub use data_dir::{check_data_dir, is_from_earlier_release};
+pub use data_dir::{check_data_dir, is_from_earlier_release, names_data_dir};
 pub use logging::{LogFormat, Logging, log_version, start as start_logging};
 pub use run::{Announced, Options, ServerError, run};

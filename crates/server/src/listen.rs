@@ -42,9 +42,6 @@ impl BoundListener {
     }
 }
 
-const OPEN_TO_ALL: &str = "clients must authenticate, but every host that reaches this listener can act as a node: use SASL, SSL with \
-    listener.name.NAME.ssl.client.auth=required, or a firewall";
-
 /// Binds all listeners of a node.
 pub(crate) fn open(node: &NodeConfig) -> Result<Vec<BoundListener>, String> {
     let config = &node.listeners;
@@ -65,13 +62,6 @@ pub(crate) fn open(node: &NodeConfig) -> Result<Vec<BoundListener>, String> {
         let tls = tls.map(|tls| {
             ListenerTls::open(&listener.name, tls, route.map(|route| node.node_identities(route)))
         });
-        if is_for_peers
-            && config.authenticates_clients()
-            && !config.authenticates(&listener.name)
-            && !address.ip().is_loopback()
-        {
-            tracing::warn!(target: broker::loggers::NETWORK, listener = listener.name, "{OPEN_TO_ALL}");
-        }
         let is_optional = is_for_peers && config.is_tls_optional;
         let tls = tls.transpose()?.map(|tls| Arc::new(tls.with_optional(is_optional)));
         let has_handshake = for_nodes || tls.is_some() || node.sasl.listener(&listener.name).is_some();
@@ -87,7 +77,8 @@ pub(crate) fn open_http(config: &HttpConfig, connections_max: usize) -> Result<H
     let open = |listeners: &[HttpListener], key: &str| {
         let open = |listener: &HttpListener| {
             let (socket, _) = bind((&listener.host, listener.port), false, key)?;
-            Ok(HttpSocket { socket, tls: tls.clone().filter(|_| listener.is_tls), connections_max })
+            let tls = tls.clone().filter(|_| listener.is_tls);
+            Ok(HttpSocket { socket, host: listener.host.clone(), tls, connections_max })
         };
         listeners.iter().map(open).collect::<Result<_, String>>()
     };

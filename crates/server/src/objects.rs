@@ -2,7 +2,9 @@
 
 use broker::tier::Operation;
 use broker::{Input, ObjectRequest, Owner};
-use cluster::config::{INSTANCE_CREDENTIALS_KEY, Overrides, REMOTE_URL_KEY, RemoteConfig, STORE_VARIABLES};
+use cluster::config::{
+    INSTANCE_CREDENTIALS_KEY, Overrides, REMOTE_URL_KEY, RemoteConfig, STORE_CA_KEY, STORE_VARIABLES,
+};
 use std::sync::OnceLock;
 use store::{Location, Settings, Store};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
@@ -55,6 +57,9 @@ impl Objects {
             };
             settings.variables.retain(|name, _| !overridden.contains(&name.as_str()));
             settings.variables.insert(variable.into(), value.clone());
+        }
+        if let Some(file) = fixed.get(STORE_CA_KEY) {
+            settings.variables.insert(store::CA_FILE_VARIABLE.into(), file.clone());
         }
         let store = Store::new(location, &settings)
             .map_err(|error| format!("{REMOTE_URL_KEY}: {}", for_nodes(&error.to_string())))?;
@@ -125,6 +130,7 @@ async fn carry_out(store: Store, request: ObjectRequest, host: impl Host) {
 /// Names the keys of a node in a remedy.
 fn for_nodes(text: &str) -> String {
     let text = text.replace("add --instance-credentials", &format!("set {INSTANCE_CREDENTIALS_KEY}=true"));
+    let text = text.replace(store::CA_FILE_VARIABLE, STORE_CA_KEY);
     STORE_VARIABLES
         .iter()
         .fold(text, |text, (key, variable)| text.replace(variable, &format!("{key} (or {variable})")))

@@ -96,9 +96,17 @@ impl StoreError {
                 "The store's own certificate is marked as a CA: give it one with `basicConstraints=CA:FALSE`",
             )
         } else if root.contains("invalid peer certificate") {
+            (ErrorKind::Refused, "Check the endpoint, and name the file with its CA in OTTLA_STORE_CA_FILE")
+        } else if root.contains("No CA certificates were loaded") {
             (
                 ErrorKind::Refused,
-                "Check the endpoint, and name the file with its CA in AWS_CA_BUNDLE or SSL_CERT_FILE",
+                "Install the package ca-certificates, or name the file with the store's CA in OTTLA_STORE_CA_FILE",
+            )
+        } else if has(&["unknown variant `external_account", "unknown variant `impersonated_service_account"])
+        {
+            (
+                ErrorKind::Refused,
+                "Use the key file of a service account. On GKE and Compute Engine, unset GOOGLE_APPLICATION_CREDENTIALS and add --instance-credentials",
             )
         } else if status == 413 {
             (ErrorKind::Refused, "Let the store and its proxy accept requests of at least 32 MiB")

@@ -18,4 +18,4 @@ mod tiers;
 pub use error::{ErrorKind, StoreError};
 pub use location::Location;
 pub use objects::{Download, Store, Version, unique_token};
-pub use providers::Settings;
+pub use providers::{CA_FILE_VARIABLE, Settings};

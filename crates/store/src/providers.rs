@@ -21,6 +21,9 @@ const SECRET_WORDS: [&str; 3] = ["KEY", "SECRET", "TOKEN"];
 /// Where `gcloud auth application-default login` writes, below the home directory.
 const GOOGLE_LOGIN: &str = ".config/gcloud/application_default_credentials.json";
 
+/// Names a PEM file with CAs that a store's client trusts besides those of the system.
+pub const CA_FILE_VARIABLE: &str = "OTTLA_STORE_CA_FILE";
+
 /// How to reach a store.
 #[derive(Clone, Default)]
 pub struct Settings {
@@ -111,6 +114,7 @@ pub(crate) fn client_with(
     options: ClientOptions,
     retry: RetryConfig,
 ) -> Result<Arc<dyn ObjectStore>, StoreError> {
+    let options = with_authorities(options, settings, CA_FILE_VARIABLE)?;
     let built = match location.provider {
         Provider::Amazon => {
             shared(amazon(settings, options)?.with_bucket_name(&location.bucket).with_retry(retry).build())
@@ -132,7 +136,7 @@ fn shared(built: object_store::Result<impl ObjectStore>) -> object_store::Result
     Ok(Arc::new(built?))
 }
 
-fn amazon(settings: &Settings, mut options: ClientOptions) -> Result<AmazonS3Builder, StoreError> {
+fn amazon(settings: &Settings, options: ClientOptions) -> Result<AmazonS3Builder, StoreError> {
     use AmazonS3ConfigKey as Key;
     settings.require_plain(&[
         "AWS_ACCESS_KEY_ID",
@@ -140,9 +144,7 @@ fn amazon(settings: &Settings, mut options: ClientOptions) -> Result<AmazonS3Bui
         "AWS_REGION",
         "AWS_DEFAULT_REGION",
     ])?;
-    if let Some(file) = settings.get("AWS_CA_BUNDLE") {
-        options = certificates(file)?.into_iter().fold(options, ClientOptions::with_root_certificate);
-    }
+    let options = with_authorities(options, settings, "AWS_CA_BUNDLE")?;
     // The library panics if the response to a bulk deletion names another key, as that of a gateway that rewrites keys.
     let builder =
         AmazonS3Builder::new().with_client_options(options).with_disable_bulk_delete(settings.has_endpoint());
@@ -237,8 +239,18 @@ fn is_plain_http(endpoint: Option<String>, variable: &str) -> Result<bool, Store
     })
 }
 
-fn certificates(file: &str) -> Result<Vec<Certificate>, StoreError> {
-    let refusal = |cause: String| StoreError::refused(format!("AWS_CA_BUNDLE: {file}: {cause}"));
+/// Adds the CAs in the file that a variable names to those of the system.
+fn with_authorities(
+    options: ClientOptions,
+    settings: &Settings,
+    variable: &str,
+) -> Result<ClientOptions, StoreError> {
+    let Some(file) = settings.get(variable) else { return Ok(options) };
+    Ok(certificates(variable, file)?.into_iter().fold(options, ClientOptions::with_root_certificate))
+}
+
+fn certificates(variable: &str, file: &str) -> Result<Vec<Certificate>, StoreError> {
+    let refusal = |cause: String| StoreError::refused(format!("{variable}: {file}: {cause}"));
     let pem = std::fs::read(file).map_err(|error| refusal(error.to_string()))?;
     let found = Certificate::from_pem_bundle(pem.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&pem));
     found
@@ -322,6 +334,7 @@ mod tests {
             "AWS_REGION=eu west",
             "AWS_SESSION_TOKEN=a\nb",
             "AWS_CA_BUNDLE=/dev/null",
+            "OTTLA_STORE_CA_FILE=/dev/null",
         ] {
             assert!(with(variable).starts_with(variable.split('=').next().unwrap()), "{variable}");
         }

@@ -193,7 +193,9 @@ fn plan<'a>(Wanted { kind, name, changes }: &'a Wanted<'_>, replace: bool) -> Ou
         | ResourceKind::ClientMetrics
         | ResourceKind::Group
         | ResourceKind::MirrorLink
-        | ResourceKind::Role => {}
+        | ResourceKind::Role
+        | ResourceKind::ConsoleUser
+        | ResourceKind::MirroredAcls => {}
     }
     Ok(Plan::Controlled(Subject {
         resource: Resource { kind: known, name: name.as_str().into() },

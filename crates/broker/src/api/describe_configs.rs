@@ -92,7 +92,7 @@ fn describe(
             refuse(ErrorCode::InvalidRequest, "The name of the client metrics is empty.".into())
         }
         Some(ResourceKind::ClientMetrics) => Ok(describe_client_metrics(cx, name)),
-        Some(ResourceKind::SqlJob) | None => refuse(
+        Some(ResourceKind::SqlJob | ResourceKind::ConsoleUser | ResourceKind::MirroredAcls) | None => refuse(
             ErrorCode::InvalidRequest,
             format!("Unsupported resource type: {}", resource.resource_type),
         ),

@@ -60,7 +60,7 @@ impl OnView for ListConfigResources {
 fn named(cx: &ViewContext<'_>, kind: ResourceKind) -> Vec<ConfigResource> {
     let names: Vec<String> = match kind {
         ResourceKind::Topic => cx.view.image.topics().map(|topic| topic.name.to_string()).collect(),
-        ResourceKind::SqlJob => Vec::new(),
+        ResourceKind::SqlJob | ResourceKind::ConsoleUser | ResourceKind::MirroredAcls => Vec::new(),
         ResourceKind::Broker | ResourceKind::BrokerLogger => {
             cx.view.image.brokers().map(|broker| broker.id.to_string()).collect()
         }

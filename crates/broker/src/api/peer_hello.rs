@@ -3,13 +3,12 @@
 use super::access::Access;
 use super::{Api, Malformed, NODE, Need};
 use crate::node::authorizer::{CLUSTER_NAME, Operation, ResourceType};
-use crate::node::caller::Caller;
+use crate::node::caller::{Caller, Principal};
 use crate::node::effects::Effects;
 use crate::node::identity::{Address, Identity};
 use crate::node::refusals::Joiner;
 use crate::node::report::Report;
 use crate::node::request::{EncodedFrame, RawRequest};
-use crate::node::view::View;
 use crate::peer::tags::{self, ProbeSize};
 use crate::reactor::Reactor;
 use base::{BrokerId, Now, Uuid, hit, planted};
@@ -52,7 +51,7 @@ pub(super) fn handle(
     let is_probe = tags::is_probe(&request.unknown_tags);
     let report = tags::report(&request.unknown_tags);
     let is_for_quorum = takes_quorum && (request.is_controller || node.config.roles.controller);
-    let standing = standing(&reactor.view, &raw.caller, route, is_for_quorum);
+    let standing = standing(reactor, &raw.caller, route, is_for_quorum);
     let response = if let Err(message) = standing {
         node.audit.refused(&raw.caller, Operation::ClusterAction, ResourceType::Cluster, CLUSTER_NAME);
         refused(ErrorCode::ClusterAuthorizationFailed, message)
@@ -127,8 +126,18 @@ enum Standing {
 }
 
 /// A member of the quorum can change all metadata, so it has to be a node.
-fn standing(view: &View, caller: &Caller, route: Route, is_for_quorum: bool) -> Result<Standing, String> {
-    let config = &view.node.config;
+fn standing(
+    reactor: &Reactor,
+    caller: &Caller,
+    route: Route,
+    is_for_quorum: bool,
+) -> Result<Standing, String> {
+    let (view, config) = (&*reactor.view, &reactor.view.node.config);
+    if caller.principal == Principal::ANONYMOUS
+        && let Some(why) = view.refuses_anonymous_nodes(&reactor.shared)
+    {
+        return Err(why);
+    }
     let is_allowed =
         caller.replicator.is_none() && Access::of::<PeerHello>(view, caller).silent().cluster().is_ok();
     let as_node = match is_allowed {

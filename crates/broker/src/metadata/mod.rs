@@ -48,6 +48,7 @@ use quorum::{Persist, Quorum, QuorumError};
 use serving::BrokerLifecycle;
 use snapshots::Fetching;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use wire::ErrorCode;
 
 /// Handles an API of the metadata owner.
@@ -120,6 +121,7 @@ impl Metadata {
             mut rng,
         } = start;
         let quorum = Quorum::new(stored.start)?;
+        shared.has_other_members.store(!quorum.is_alone(), Ordering::Relaxed);
         let lifecycle = BrokerLifecycle::new(endpoints, &node, &mut rng);
         let monitor = Monitor::new(identity.clone(), reactors, rng.fork(2));
         let peers = Peers::new(identity, &node.config.quorum, &image, rng.fork(1));
@@ -213,6 +215,7 @@ impl Metadata {
         self.expire_fetch(now, fx);
         self.drive(now, fx);
         self.serve_polls(now, fx);
+        self.shared.has_other_members.store(!self.quorum.is_alone(), Ordering::Relaxed);
         self.note_readiness();
         self.watch_quorum(now, fx);
         self.retry_when_due(now, fx);

@@ -42,6 +42,7 @@ fn scram_between_brokers() -> File {
         ("sasl.enabled.mechanisms", "SCRAM-SHA-256"),
         ("sasl.mechanism.inter.broker.protocol", "SCRAM-SHA-256"),
         (BROKER_ACCOUNT, ACCOUNT),
+        ("ottla.nodes.network.trusted", "true"),
     ]
 }
 

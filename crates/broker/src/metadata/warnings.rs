@@ -18,7 +18,9 @@ impl Metadata {
         self.warn_of_ineffective(&empty, self.committed.configs().map(|(resource, _)| resource), fx);
         self.warn_of_disagreement(&empty, self.committed.brokers().map(|broker| broker.id), fx);
         self.note_disagreement();
-        self.of_ignored_quorum().into_iter().for_each(|finding| fx.log(Level::Warn, finding.to_string()));
+        for finding in self.of_ignored_quorum().into_iter().chain(self.view.exposure(&self.shared)) {
+            fx.log(Level::Warn, finding.to_string());
+        }
     }
 
     /// Reports what has changed since the last view.

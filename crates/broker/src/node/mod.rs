@@ -1,5 +1,6 @@
 //! The lowest layer: what all owners share, and the types of their inputs and outputs. It imports no other layer.
 
+pub(crate) mod anonymous;
 pub mod audit;
 pub(crate) mod authorizer;
 pub(crate) mod caller;

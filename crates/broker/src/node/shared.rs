@@ -60,6 +60,8 @@ pub struct Shared {
     pub connected: Connected,
     /// Why links to other brokers were refused.
     pub refusals: Arc<super::refusals::Refusals>,
+    /// Whether the quorum has another member, voter or not.
+    pub(crate) has_other_members: AtomicBool,
     /// The clients whose logins have failed.
     pub failed_logins: FailedLogins,
     /// What the node has done so far.
@@ -116,6 +118,7 @@ impl Shared {
             token_credentials: TokenCredentials::default(),
             connected: Connected::default(),
             refusals: Arc::default(),
+            has_other_members: AtomicBool::new(false),
             failed_logins: FailedLogins::default(),
             counters: Counters::default(),
             schemas: KnownSchemas::default(),

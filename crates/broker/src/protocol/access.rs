@@ -159,6 +159,10 @@ impl<'a> Access<'a> {
             ResourceKind::MirrorLink | ResourceKind::Role => self.links_and_roles(),
             // Its settings name the owner with whose permissions it runs.
             ResourceKind::SqlJob => Err(ErrorCode::InvalidRequest),
+            ResourceKind::ConsoleUser | ResourceKind::MirroredAcls => match self.caller.node {
+                Some(_) => self.cluster(),
+                None => Err(ErrorCode::InvalidRequest),
+            },
         }
     }
 

@@ -1,6 +1,7 @@
 //! A reactor owns client connections. It answers requests from the view, appends to and reads partitions, and passes
 //! other requests on to their owners. One thread drives it; it never blocks.
 
+mod admission;
 pub(crate) mod append;
 pub(crate) mod awaiting_flushes;
 mod awaiting_leaders;
@@ -276,7 +277,7 @@ impl Reactor {
             row.key,
             ApiKey::ApiVersions | ApiKey::SaslHandshake | ApiKey::SaslAuthenticate | ApiKey::PeerHello
         );
-        if !is_handshake && self.disconnect_if_early(conn, fx) {
+        if !is_handshake && (self.disconnect_if_early(conn, fx) || self.disconnect_if_anonymous(&raw, fx)) {
             return;
         }
         self.shared.counters.request(row.key);
@@ -458,7 +459,8 @@ impl Reactor {
     fn new_view(&mut self, now: Now, view: Arc<View>, fx: &mut Effects) {
         self.awaiting_leaders.note_changes(&self.view, &view, now.mono);
         self.was_registered |= view.is_registered;
-        self.view = view;
+        let before = std::mem::replace(&mut self.view, view);
+        self.disconnect_revoked(&before, fx);
         // Leaders may have changed and topics may have been deleted, which waiting fetches have to report.
         self.recheck_fetches(now, fx);
         self.recheck_awaiting_leaders(now, fx);

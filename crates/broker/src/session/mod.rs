@@ -27,6 +27,7 @@ use wire::{ApiKey, ErrorCode};
 const EXAMPLES_MAX: usize = 64;
 /// The characters of a reason that are logged. It can quote the token of a client.
 const REASON_MAX: usize = 400;
+const TOKEN_REMOVED: &str = "the delegation token of the client was removed";
 
 /// The login of one connection.
 #[derive(Debug)]
@@ -130,14 +131,7 @@ impl Users for Directory<'_> {
     }
 
     fn credential(&self, mechanism: ScramMechanism, name: &str) -> Option<Arc<Credential>> {
-        let View { node, image, .. } = self.view;
-        let stored = image.scram_users.credential(name, mechanism);
-        let own = node.logins.credential(&self.listener.name, mechanism, name).filter(|own| {
-            // Until the feature level is finalized, the JAAS account is a valid SCRAM user only on the quorum's listener.
-            own.is_needed_for_metadata
-                || (stored.is_none() && image.feature_level(OTTLA_VERSION) >= INTER_BROKER_LEVEL)
-        });
-        own.map(|own| &own.credential).or(stored).cloned()
+        scram_credential(self.view, &self.listener.name, mechanism, name).cloned()
     }
 
     fn some_credentials(&self, mechanism: ScramMechanism) -> Vec<&Credential> {
@@ -180,6 +174,38 @@ impl Users for Directory<'_> {
     }
 }
 
+/// The credential of a SCRAM user on a listener.
+fn scram_credential<'a>(
+    View { node, image, .. }: &'a View,
+    listener: &str,
+    mechanism: ScramMechanism,
+    name: &str,
+) -> Option<&'a Arc<Credential>> {
+    let stored = image.scram_users.credential(name, mechanism);
+    let own = node.logins.credential(listener, mechanism, name).filter(|own| {
+        // Until the feature level is finalized, the JAAS account is a valid SCRAM user only on the quorum's listener.
+        own.is_needed_for_metadata
+            || (stored.is_none() && image.feature_level(OTTLA_VERSION) >= INTER_BROKER_LEVEL)
+    });
+    own.map(|own| &own.credential).or(stored)
+}
+
+/// Why a login no longer counts, if the metadata has lost what it was checked against. A changed password ends no login, so
+/// that passwords can be rotated.
+fn revocation(
+    view: &View,
+    listener: &str,
+    mechanism: Mechanism,
+    user: &str,
+    token_id: Option<&str>,
+) -> Option<&'static str> {
+    let Mechanism::Scram(mechanism) = mechanism else { return None };
+    match token_id {
+        Some(id) => view.image.delegation_tokens.get(id).is_none().then_some(TOKEN_REMOVED),
+        None => scram_credential(view, listener, mechanism, user).is_none().then_some("its user was deleted"),
+    }
+}
+
 impl Session {
     /// The session of a new connection.
     pub(crate) const fn new() -> Self {
@@ -218,7 +244,13 @@ impl Session {
             );
         }
         let is_gone = identity.token_id.as_ref().is_some_and(|id| tokens.get(id).is_none());
-        is_gone.then_some("the delegation token of the client was removed")
+        is_gone.then_some(TOKEN_REMOVED)
+    }
+
+    /// Why the connection has to be closed, if its SCRAM user or its delegation token was deleted.
+    pub(crate) fn revocation(&self, view: &View, listener: &str) -> Option<&'static str> {
+        let Identity { mechanism, principal, token_id, .. } = self.identity.as_ref()?;
+        revocation(view, listener, *mechanism, &principal.name, token_id.as_deref())
     }
 
     /// The client chooses a mechanism. `nonce` must not have been used before.
@@ -258,10 +290,16 @@ impl Session {
     pub(crate) fn authenticate(&mut self, message: &[u8], users: &Directory<'_>) -> Outcome {
         let Phase::Login { login, .. } = &mut self.phase else { return Outcome::Unexpected };
         let mechanism = login.mechanism();
+        // SCRAM looks the credential up at the first message, and the client chooses when to send the last.
+        let is_revoked = |done: &Authenticated| {
+            revocation(users.view, &users.listener.name, mechanism, &done.user, done.token_id.as_deref())
+                .is_some()
+        };
         let step = match &self.identity {
             Some(before) if before.mechanism != mechanism => Err(None),
             _ => match login.step(message, users, &users.view.node.secret) {
                 Step::Continue(message) => return Outcome::Continue(message),
+                Step::Done(done) if is_revoked(&done) => Err(self.error_message(Failure::Generic, mechanism)),
                 Step::Done(done) => self.checked(done).map_err(Some),
                 Step::Failed(failure) => Err(self.error_message(failure, mechanism)),
             },

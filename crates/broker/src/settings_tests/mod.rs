@@ -3,6 +3,7 @@
 //! A case has keys, a value, and a probe that returns whether it sees the effect. The probe must not see it without the
 //! setting, and must see it wherever the config table allows the key: in the file, and at run time.
 
+mod admission;
 mod coordinators;
 mod default_replication;
 mod deletion;

@@ -7,7 +7,7 @@ use wire::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse}
 use wire::sasl_handshake::SaslHandshakeRequest;
 
 const AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
-const SASL: &str = "listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT sasl.enabled.mechanisms=PLAIN \
+pub(super) const SASL: &str = "listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT sasl.enabled.mechanisms=PLAIN \
     listener.name.plaintext.plain.sasl.jaas.config=PlainLoginModule/**/required/**/user_alice=secret;";
 const TOKENS: &str = "delegation.token.secret.key=key";
 
@@ -17,6 +17,7 @@ const CASES: &[Case] = &[
     case("super.users", "User:ANONYMOUS", anonymous_may_create),
     case("allow.everyone.if.no.acl.found", "true", anonymous_may_create),
     case("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT", |t| handshake(&mut start(t, SASL), "PLAIN").1 != 0),
+    case("ottla.nodes.network.trusted", "true", |t| super::admission::can_be_joined(start(t, SASL))),
     case("sasl.enabled.mechanisms", "SCRAM-SHA-256", |t| handshake(&mut start(t, SASL), "SCRAM-SHA-256").1 == 0),
     case("listener.name.plaintext.plain.sasl.jaas.config", "PlainLoginModule/**/required/**/user_alice=new;", |t| authenticate(&mut start(t, SASL), "new").1.error_code == 0),
     case("connections.max.reauth.ms", "5000", |t| authenticate(&mut start(t, SASL), "secret").1.session_lifetime_ms == 5_000),

@@ -6,7 +6,7 @@ use super::report::say;
 use crate::connect::{Done, Failure};
 use crate::output::note;
 use crate::serve;
-use cluster::config::broker_key;
+use cluster::config::{Overrides, broker_key};
 use server::settings::{Sources, in_variables, is_for_start_script};
 use server::{Announced, Levels};
 use std::time::Duration;
@@ -30,7 +30,9 @@ pub(super) fn run(mut flags: Flags) -> Done {
         environment.iter().find(|(name, _)| name == "OTTLA_LOG").map_or("info", |(_, levels)| levels);
     let levels: Levels = parse("OTTLA_LOG", levels)?;
     // Kafka's default is all interfaces.
-    let defaults = [("listeners".to_owned(), "PLAINTEXT://:9092".to_owned())].into();
+    let mut defaults = Overrides::from([("listeners".to_owned(), "PLAINTEXT://:9092".to_owned())]);
+    let named = given.into_iter().chain(in_variables(&environment)).chain(sets.clone()).collect();
+    defaults.extend(crate::container::default_for_tools(&named));
     let sources = Sources { defaults, file: Some(file.into()), environment, sets, ..Sources::default() };
     crate::allocator::configure();
     let logging = server::start_logging(server::LogFormat::Text, levels);

@@ -62,6 +62,7 @@ fn node_settings(flags: &mut Flags) -> Done<Overrides> {
     // The node reads these variables too, and they may name another directory.
     let own = crate::serve::environment().filter(|(name, _)| name.starts_with("OTTLA_"));
     file.extend(server::settings::in_variables(&Vec::from_iter(own)));
+    file.extend(crate::container::default_for_tools(&file));
     server::settings::provide(file).map_err(|error| Failure::usage(error.0))
 }
 

@@ -8,8 +8,10 @@ use cluster::config::Overrides;
 use oauth::Https;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
-use ureq::Agent;
-use ureq::http::Request;
+use std::sync::OnceLock;
+use ureq::http::uri::Authority;
+use ureq::http::{Request, Response};
+use ureq::{Agent, Body};
 
 /// The key of the registry in the settings of a client.
 pub(super) const URL_KEY: &str = "schema.registry.url";
@@ -17,6 +19,8 @@ pub(super) const URL_KEY: &str = "schema.registry.url";
 const PREFIX: &str = "schema.registry.";
 /// Where `ottla dev` serves the registry.
 const DEFAULT_URL: &str = "http://127.0.0.1:8081";
+/// How Ottla's registry asks for a login.
+const OWN_CHALLENGE: &str = "Basic realm=\"Ottla\"";
 /// The largest response: as much as the registry lists at once.
 const RESPONSE_BYTES_MAX: u64 = 1 << 30;
 
@@ -54,10 +58,20 @@ impl At {
         let basic = |user: &str| format!("Basic {}", crate::output::base64(user.as_bytes()));
         let authorization = user.or_else(|| own.get("basic.auth.user.info").map(String::as_str)).map(basic);
         let https = if scheme == "https" { https(file, &own) } else { Ok(Https::default()) };
+        let is_private = scheme == "https"
+            || host.split('/').next().and_then(|it| it.parse::<Authority>().ok()).is_some_and(|authority| {
+                cluster::config::is_loopback(authority.host().trim_matches(['[', ']']))
+            });
+        let security = Security::from_settings(file).ok();
+        let kafka_login = security.as_ref().and_then(Security::password).filter(|_| is_private);
         Ok(Registry {
             url: format!("{scheme}://{host}"),
             authorization: authorization
-                .or_else(|| Some(format!("Bearer {}", own.get("bearer.auth.token")?))),
+                .or_else(|| Some(format!("Bearer {}", own.get("bearer.auth.token")?)))
+                .map(OnceLock::from)
+                .unwrap_or_default(),
+            kafka_login: kafka_login
+                .map(|(user, password)| basic(&format!("{user}:{}", password.expose_text()))),
             agent: https.map_err(|error| Failure::usage(error.0))?.agent(url).map_err(Failure::failed)?,
         })
     }
@@ -111,7 +125,11 @@ fn https(file: &Overrides, own: &Overrides) -> Result<Https, SecurityError> {
 #[derive(Debug)]
 pub(crate) struct Registry {
     url: String,
-    authorization: Option<String>,
+    /// The header with the credentials, once there are any.
+    authorization: OnceLock<String>,
+    /// The same for the password of the Kafka client. A registry of another vendor must not get it, so it is sent only after
+    /// Ottla's challenge, and only over `https` or to this machine.
+    kafka_login: Option<String>,
     agent: Agent,
 }
 
@@ -122,15 +140,28 @@ impl Registry {
 
     pub(crate) fn send(&self, method: &str, path: &str, body: Option<&Value>) -> Done<Value> {
         let url = format!("{}{path}", self.url);
-        let mut request = Request::builder().method(method).uri(&url);
-        if let Some(authorization) = &self.authorization {
+        let is_anonymous = self.authorization.get().is_none();
+        let mut response = self.exchange(method, &url, body)?;
+        let challenge = response.headers().get("WWW-Authenticate");
+        let is_challenged = challenge.is_some_and(|it| it.as_bytes().starts_with(OWN_CHALLENGE.as_bytes()));
+        if let Some(login) = self.kafka_login.as_ref().filter(|_| is_anonymous && is_challenged) {
+            self.authorization.get_or_init(|| login.clone());
+            response = self.exchange(method, &url, body)?;
+        }
+        let text = response.body_mut().with_config().limit(RESPONSE_BYTES_MAX).read_to_string();
+        let text = text.map_err(|error| Failure::failed(format!("{url}: {error}")))?;
+        outcome(&url, response.status().as_u16(), text)
+    }
+
+    fn exchange(&self, method: &str, url: &str, body: Option<&Value>) -> Done<Response<Body>> {
+        let mut request = Request::builder().method(method).uri(url);
+        if let Some(authorization) = self.authorization.get() {
             request = request.header("Authorization", authorization);
         }
         let body = body.map(Value::to_string).unwrap_or_default();
         let request = request.header("Content-Type", "application/vnd.schemaregistry.v1+json").body(body);
         let request = request.map_err(|error| Failure::usage(format!("{url}: {error}")))?;
-        let response = self.agent.run(request);
-        let mut response = response.map_err(|error| {
+        self.agent.run(request).map_err(|error| {
             let text = tls::explained(&error);
             let remedy = if text.contains("UnknownIssuer") {
                 "; set the registry's CA with schema.registry.ssl.truststore.location in --command-config"
@@ -142,10 +173,7 @@ impl Registry {
                 ": is the schema registry running? Choose another with --registry"
             };
             Failure::unhealthy(format!("{url}: {text}{remedy}"))
-        })?;
-        let text = response.body_mut().with_config().limit(RESPONSE_BYTES_MAX).read_to_string();
-        let text = text.map_err(|error| Failure::failed(format!("{url}: {error}")))?;
-        outcome(&url, response.status().as_u16(), text)
+        })
     }
 }
 
@@ -165,9 +193,10 @@ fn outcome(url: &str, status: u16, text: String) -> Done<Value> {
         value.get("message").and_then(Value::as_str).map_or_else(|| value.to_string(), str::to_owned);
     match status {
         404 => Err(Failure::not_found(message)),
-        401 | 403 => Err(Failure::failed(format!(
-            "{}: authenticate with --registry http://USER:PASSWORD@HOST:PORT",
-            message.trim()
+        401 => Err(Failure::failed(format!(
+            "{}. Name a file with a PLAIN or SCRAM login, or with basic.auth.user.info=USER:PASSWORD, in --command-config. \
+             A registry on another machine needs https for that",
+            message.trim().trim_end_matches('.')
         ))),
         _ => Err(Failure::failed(message)),
     }
@@ -193,10 +222,23 @@ mod tests {
         let at = |url: &str| At { registry: Some(url.to_owned()) }.open(&Overrides::new());
         let registry = at("http://alice:secret@h:1/").unwrap();
         assert_eq!(
-            (&*registry.url, registry.authorization.as_deref()),
+            (&*registry.url, registry.authorization.get().map(String::as_str)),
             ("http://h:1", Some("Basic YWxpY2U6c2VjcmV0"))
         );
         assert!(at("h:1").is_err());
+    }
+
+    #[test]
+    fn the_kafka_password_is_not_sent_in_clear_text_to_another_machine() {
+        let file = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.username=a\nsasl.password=b";
+        let file = server::settings::parse_properties(file).unwrap();
+        let may_send = |url: &str| {
+            let registry = At { registry: Some(url.to_owned()) }.open(&file).unwrap();
+            assert_eq!(registry.authorization.get(), None, "it waits for the challenge");
+            registry.kafka_login.is_some()
+        };
+        let urls = ["http://localhost:1", "http://[::1]:1", "http://registry.test:1"];
+        assert_eq!(urls.map(may_send), [true, true, false]);
     }
 
     #[test]

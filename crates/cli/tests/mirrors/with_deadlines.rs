@@ -1,5 +1,7 @@
 //! The lane `mirrors` runs these tests, because links have timeouts and cannot wait for the processor.
 
+mod acls;
+
 use crate::mirrors::node::{Node, eventually};
 use crate::mirrors::relay::Relay;
 use std::collections::BTreeSet;

@@ -1,6 +1,8 @@
 //! Handshakes and logins have deadlines. These tests therefore run in the lane `clients`, and not at the low priority of `unit`.
 
+mod anonymous;
 mod client_files;
+mod deleted_users;
 mod replication;
 mod settings;
 

@@ -131,6 +131,15 @@ impl Security {
         self.tls.is_none() && self.login.is_none()
     }
 
+    /// The user and the password, if the login is by PLAIN or SCRAM and not with a delegation token.
+    #[must_use]
+    pub fn password(&self) -> Option<(&str, &auth::Secret)> {
+        match self.login.as_ref()? {
+            Login::Password(_, account) => (!account.is_token).then_some((&account.user, &account.password)),
+            Login::Token(..) | Login::Ticket(..) => None,
+        }
+    }
+
     /// What a Kafka client's settings say: `security.protocol`, `ssl.…`, `sasl.…`. Other keys are ignored; see
     /// [`Security::warnings`].
     ///

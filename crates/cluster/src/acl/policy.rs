@@ -54,6 +54,14 @@ pub enum Reason<'a> {
 }
 
 impl AclSet {
+    /// Whether the rules allow an action, and one of them is about this client and not about everybody.
+    #[must_use]
+    pub fn allows_by_name(&self, subject: &Subject<'_>, action: &Action<'_>) -> bool {
+        action.name.map(|name| (action.operation, action.resource, name)).is_some_and(|action| {
+            Policy::default().decide(self, subject, action).is_allowed && self.names(subject, action)
+        })
+    }
+
     /// Whether a rule for an operation is about this client, and not about everybody.
     pub(crate) fn names(
         &self,

@@ -184,7 +184,7 @@ pub(super) const LINK_KEYS: &[ConfigKey] = &[
     row("sync.client.quotas.enabled", Kind::Boolean, Some("false"), Valid::Any, Update::Dynamic, None, Effect::Used("Whether the quotas of users and client ids are mirrored.")),
     row("sync.group.offsets.enabled", Kind::Boolean, Some("true"), Valid::Any, Update::Dynamic, None, Effect::Used("Whether committed offsets are mirrored, for groups without members in this cluster.")),
     row("sync.scram.users.enabled", Kind::Boolean, Some("false"), Valid::Any, Update::Dynamic, None, Effect::Used("Whether SCRAM users and their credentials are mirrored. Only between Ottla clusters, over TLS, and with the Alter permission on the source cluster. Users that were created in this cluster are not changed.")),
-    row("sync.topic.acls.enabled", Kind::Boolean, Some("true"), Valid::Any, Update::Dynamic, None, Effect::Used("Whether ACLs that name a mirror topic or a mirrored group are mirrored. Patterns, * and deletions of ACLs are not.")),
+    row("sync.topic.acls.enabled", Kind::Boolean, Some("true"), Valid::Any, Update::Dynamic, None, Effect::Used("Whether ACLs that name a mirror topic or a mirrored group are mirrored, with their removal and with the patterns that deny access to it.")),
     row("sync.topic.configs.enabled", Kind::Boolean, Some("true"), Valid::Any, Update::Dynamic, None, Effect::Used("Whether topic configs are mirrored.")),
     row("topics", Kind::List, Some(".*"), Valid::Any, Update::Dynamic, None, Effect::Used("Patterns of the topics to mirror.")),
     row("topics.exclude", Kind::List, Some("mm2.*\\.internal,.*\\.checkpoints\\.internal,.*\\.replica,.*\\.diverged,__.*"), Valid::Any, Update::Dynamic, None, Effect::Used("Patterns of topics that are not mirrored.")),

@@ -59,7 +59,7 @@ pub use mirror::{
 pub use node::log::{JOURNAL_LEVEL, STORAGE_LEVEL};
 pub use node::remote_log::{
     INSTANCE_CREDENTIALS_KEY, PURGE_SUSPENDED_KEY, READ_BACK_KEY, REMOTE_SCRUB_INTERVAL_KEY,
-    REMOTE_SCRUB_RATE_KEY, REMOTE_URL_KEY, RemoteConfig, STORE_VARIABLES, SUSPEND_ON_START_KEY,
+    REMOTE_SCRUB_RATE_KEY, REMOTE_URL_KEY, RemoteConfig, STORE_CA_KEY, STORE_VARIABLES, SUSPEND_ON_START_KEY,
 };
 pub use node::{
     ClientCertificates, ClientTlsConfig, Connector, ConsoleMode, ControllerConfig, DelegationConfig,
@@ -67,7 +67,8 @@ pub use node::{
     INTER_BROKER_LEVEL, InitialUser, IssuerConfig, KerberosConfig, Listener, ListenerConfig, LogConfig,
     LogUpkeep, NetworkConfig, NodeConfig, NodeIdentities, NodeLogin, PeerConfig, QuorumConfig, QuotaConfig,
     ReplicationConfig, Roles, Route, SaslConfig, SaslListener, SecurityProtocol, ShareConfig, SqlConfig,
-    StoreConfig, TlsConfig, TransactionCoordinatorConfig, Voter, is_wildcard, jaas_settings,
+    StoreConfig, TRUSTED_NETWORK_KEY, TlsConfig, TransactionCoordinatorConfig, Voter, is_loopback,
+    is_wildcard, jaas_settings,
 };
 pub use own_keys::{CLUSTER_ID_KEY, KAFKA_ENVIRONMENT_KEY, PRODUCER_ID_FLOOR_KEY};
 pub use registered::RegisteredSettings;
@@ -173,6 +174,10 @@ pub enum ResourceKind {
     Role = 65,
     /// A SQL job, by name. Only the APIs of jobs read and change it.
     SqlJob = 66,
+    /// The console logins of a user, by its name. Only nodes change it, and no API shows it.
+    ConsoleUser = 67,
+    /// The ACLs that a link has mirrored for one topic or group. Only nodes change it, and no API shows it.
+    MirroredAcls = 68,
 }
 
 /// The key of a role with a text for people. The others are its members, such as `User:alice`.
@@ -193,6 +198,8 @@ impl ResourceKind {
             64 => Some(Self::MirrorLink),
             65 => Some(Self::Role),
             66 => Some(Self::SqlJob),
+            67 => Some(Self::ConsoleUser),
+            68 => Some(Self::MirroredAcls),
             _ => None,
         }
     }
@@ -246,7 +253,9 @@ pub fn secret_place(kind: ResourceKind, resource: &str, key: &str) -> Option<Str
         | ResourceKind::BrokerLogger
         | ResourceKind::ClientMetrics
         | ResourceKind::Group
-        | ResourceKind::Role => None,
+        | ResourceKind::Role
+        | ResourceKind::ConsoleUser
+        | ResourceKind::MirroredAcls => None,
     }
 }
 
@@ -288,7 +297,9 @@ pub fn key_of(kind: ResourceKind, name: &str) -> Option<&'static ConfigKey> {
         ResourceKind::BrokerLogger
         | ResourceKind::ClientMetrics
         | ResourceKind::Role
-        | ResourceKind::SqlJob => None,
+        | ResourceKind::SqlJob
+        | ResourceKind::ConsoleUser
+        | ResourceKind::MirroredAcls => None,
     }
 }
 

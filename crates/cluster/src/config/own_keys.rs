@@ -197,6 +197,17 @@ pub(super) const OWN_KEYS: &[ConfigKey] = &[
         ),
     ),
     row(
+        "ottla.nodes.network.trusted",
+        Kind::Boolean,
+        Some("false"),
+        Valid::Any,
+        Update::ReadOnly,
+        None,
+        Effect::Used(
+            "Declares that only nodes can reach the controller listener, so that it need not authenticate although clients must.",
+        ),
+    ),
+    row(
         "ottla.nodes.tls.optional",
         Kind::Boolean,
         Some("false"),

@@ -3,7 +3,7 @@
 use super::getter::Getter;
 use super::ineffective::file_warnings;
 use super::key::{Effect, items};
-use super::node::{log, security};
+use super::node::{is_loopback, log, security};
 use super::{Layers, NodeConfig, Overrides, ResourceKind, SEGMENT_BYTES_MIN, broker_keys, distance, key_of};
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -219,10 +219,7 @@ fn default_id(fixed: &Overrides, config: &NodeConfig) -> Option<String> {
 
 /// Kafka listens on all interfaces by default.
 fn unreachable_default(fixed: &Overrides, config: &NodeConfig) -> Option<String> {
-    let is_local = |host: &str| {
-        host == "localhost" || host.parse::<core::net::IpAddr>().is_ok_and(|ip| ip.is_loopback())
-    };
-    let remote = config.listeners.advertised.iter().find(|listener| !is_local(&listener.host))?;
+    let remote = config.listeners.advertised.iter().find(|listener| !is_loopback(&listener.host))?;
     (!fixed.contains_key("listeners")).then(|| {
         format!("listeners is not set, so only this machine can connect: set listeners={}://:9092 to serve the advertised address", remote.name)
     })

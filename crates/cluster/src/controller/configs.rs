@@ -148,6 +148,9 @@ fn check_owner(image: &Image, resource: &Resource) -> Outcome<()> {
         ResourceKind::Role => check_role(image, resource),
         // The controller itself encrypts their secrets anew.
         ResourceKind::SqlJob => Ok(()),
+        ResourceKind::ConsoleUser | ResourceKind::MirroredAcls => {
+            check_level(image, crate::LEVEL_17, "Stored logouts and mirrored ACLs")
+        }
     }
 }
 
@@ -267,6 +270,8 @@ fn check_value(resource: &Resource, key: &str, value: &str) -> Result<(), Config
         ))),
         // They are checked together.
         ResourceKind::ClientMetrics | ResourceKind::SqlJob => Ok(()),
+        // Only nodes write them.
+        ResourceKind::ConsoleUser | ResourceKind::MirroredAcls => Ok(()),
         ResourceKind::BrokerLogger => {
             Err(ConfigError("This kind of config is not kept by the controller.".into()))
         }

@@ -60,7 +60,37 @@ pub(super) fn alter(image: &Image, changes: &[ScramChange], records: &mut Vec<Re
         records.push(check(image, change)?);
         Ok(())
     });
-    Reply::Changed(outcomes.collect())
+    let outcomes = outcomes.collect();
+    remove_tokens_of_deleted_users(image, records);
+    Reply::Changed(outcomes)
+}
+
+/// Adds the removal of the delegation tokens that a user owns or has created, if `records` delete its last credential. The creator
+/// of a token has its HMAC too.
+fn remove_tokens_of_deleted_users(image: &Image, records: &mut Vec<Record>) {
+    let mut changed: BTreeMap<(&str, ScramMechanism), bool> = BTreeMap::new();
+    for record in records.iter() {
+        if let Record::ScramUser { user, mechanism, credential, .. } = record {
+            changed.insert((&**user, *mechanism), credential.is_some());
+        }
+    }
+    let is_deleted = |principal: &str| {
+        principal.strip_prefix("User:").is_some_and(|user| {
+            let change = |mechanism| changed.get(&(user, mechanism)).copied();
+            let remains = |mechanism| {
+                change(mechanism).unwrap_or_else(|| image.scram_users.credential(user, mechanism).is_some())
+            };
+            ScramMechanism::ALL.into_iter().any(|mechanism| change(mechanism).is_some())
+                && !ScramMechanism::ALL.into_iter().any(remains)
+        })
+    };
+    let removed: Vec<Record> = image
+        .delegation_tokens
+        .iter()
+        .filter(|token| (is_deleted(&token.owner) || is_deleted(&token.requester)) && !base::planted!(E33))
+        .map(|token| Record::RemoveDelegationToken { id: token.id.clone() })
+        .collect();
+    records.extend(removed);
 }
 
 /// Sets the first levels of features, and creates users with them.
@@ -124,7 +154,9 @@ pub(super) fn copy(image: &Image, link: &str, users: &[CopiedUser], records: &mu
         }
         Ok(())
     };
-    Reply::Changed(users.iter().map(&mut copy_one).collect())
+    let outcomes = users.iter().map(&mut copy_one).collect();
+    remove_tokens_of_deleted_users(image, records);
+    Reply::Changed(outcomes)
 }
 
 fn copied(image: &Image, link: &str, user: &CopiedUser) -> impl Iterator<Item = Record> {

@@ -6,7 +6,7 @@ import { useEffect, useLayoutEffect, useRef, useState } from '../vendor/hooks.js
 import { ask, has, health, listPath, login, me, outdated, prime } from './data.js';
 import { asked, go, here, to } from './address.js';
 import { count } from './format.js';
-import { Blank, Choice, Clock, Command, Dialog, Waiting, commandLine, copy, html, said } from './ui.js';
+import { Blank, Choice, Clock, Command, Dialog, Waiting, commandLine, copy, html, said, say } from './ui.js';
 import { current } from './table.js';
 
 /** place, name, key after g, the count of `health` that stands beside it */
@@ -104,7 +104,12 @@ function Place({ place: [path, name, key, what] }) {
 function Rail() {
   const who = me.value;
   const leave = async () => {
-    await ask('logout', { method: 'POST' }).catch(() => {});
+    try {
+      await ask('logout', { method: 'POST' });
+    } catch {
+      say('The logout has failed, so you are still logged in. Try again');
+      return;
+    }
     me.value = null;
     login.value = true;
   };

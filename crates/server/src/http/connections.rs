@@ -88,6 +88,8 @@ pub(crate) struct HttpClient {
     pub(super) is_encrypted: bool,
     /// The distinguished name in the client's certificate, if it has shown one.
     pub(super) subject: Option<String>,
+    /// The configured host of the listener, if only this machine can connect to it.
+    pub(super) loopback_listener: Option<Arc<str>>,
 }
 
 /// What a listener serves.
@@ -99,6 +101,8 @@ pub(super) trait Service: Clone + Send + Sync + 'static {
 #[derive(Debug)]
 pub(crate) struct HttpSocket {
     pub(crate) socket: std::net::TcpListener,
+    /// Its host as the settings have it.
+    pub(crate) host: String,
     pub(crate) tls: Option<Arc<ListenerTls>>,
     /// How many connections it has at most. Further ones replace old ones.
     pub(crate) connections_max: usize,
@@ -110,7 +114,8 @@ pub(super) async fn serve(
     service: impl Service,
     state: Arc<super::HttpState>,
 ) -> io::Result<()> {
-    let HttpSocket { socket, tls, connections_max } = listener;
+    let HttpSocket { socket, host, tls, connections_max } = listener;
+    let loopback_listener: Option<Arc<str>> = socket.local_addr()?.ip().is_loopback().then(|| host.into());
     let listener = tokio::net::TcpListener::from_std(socket)?;
     // HTTP authenticates requests, never connections.
     let open = Arc::new(Mutex::new(Unauthenticated::default()));
@@ -134,9 +139,15 @@ pub(super) async fn serve(
             continue;
         };
         let (tls, service, open) = (tls.clone(), service.clone(), open.clone());
+        let client = HttpClient {
+            host,
+            is_encrypted: false,
+            subject: None,
+            loopback_listener: loopback_listener.clone(),
+        };
         tokio::spawn(async move {
             let ended = tokio::select! {
-                ended = serve_one(socket, host, tls, service) => ended,
+                ended = serve_one(socket, client, tls, service) => ended,
                 () = replaced.notified() => Err("a new connection has replaced it".into()),
             };
             if let Err(error) = ended {
@@ -151,18 +162,18 @@ type Ended = Result<(), Box<dyn std::error::Error + Send + Sync>>;
 
 async fn serve_one(
     socket: TcpStream,
-    host: IpAddr,
+    client: HttpClient,
     tls: Option<Arc<ListenerTls>>,
     service: impl Service,
 ) -> Ended {
     socket.set_nodelay(true)?;
     let Some(tls) = tls else {
-        return answer_all(socket, HttpClient { host, is_encrypted: false, subject: None }, service).await;
+        return answer_all(socket, client, service).await;
     };
     let stream = timeout(HANDSHAKE_TIMEOUT, TlsAcceptor::from(tls.server()).accept(socket)).await??;
     let certificates = stream.get_ref().1.peer_certificates();
     let subject = certificates.and_then(crate::tls_files::client_subject);
-    answer_all(stream, HttpClient { host, is_encrypted: true, subject }, service).await
+    answer_all(stream, HttpClient { is_encrypted: true, subject, ..client }, service).await
 }
 
 async fn answer_all(

@@ -2,9 +2,11 @@
 
 use super::connections::{Answer, HttpClient, HttpSocket, Payload, Refused, body, plain, typed};
 use super::console_login::{Login, Logins, cookie, token};
+use super::console_logout::{self, since_last_logout};
 use super::console_ticket::{EndedTickets, Ticket};
-use super::login::{caller, guards_brokers};
-use super::schemas::SchemaService;
+use super::login::{caller, requires_login};
+use super::revocation::{StreamFormat, has_password, until_deleted};
+use super::schemas::{SchemaService, as_registry_error};
 use super::{HttpState, Phase, State};
 use crate::{gateway, settings, sql};
 use auth::Secret;
@@ -21,6 +23,7 @@ use hyper::header::{self, HeaderValue};
 use hyper::http::request::Parts;
 use hyper::{HeaderMap, Request, StatusCode};
 use schema_registry::api;
+use serde_json::json;
 use std::future::Future;
 use std::sync::{Arc, OnceLock, PoisonError};
 use std::time::Duration;
@@ -261,21 +264,19 @@ impl ConsoleService {
         let path = head.uri.path().strip_prefix(console::API).unwrap_or_default();
         match (method, path) {
             (Method::Post, "login") => return self.login((node, client), &body).await,
-            (Method::Post, "logout") => {
-                self.shared.logins.end(&head.headers);
-                if let Some(ticket) = self.ticket(node, &head.headers) {
-                    self.shared.ended.add(ticket, node.clock.now().wall);
-                }
-                return Ok(with_cookie("", client.is_encrypted));
-            }
+            (Method::Post, "logout") => return Ok(self.logout((node, client), &head.headers).await),
             _ => {}
         }
         let caller = self.caller((node, client), &head.headers).await?;
         // Brokers can register after the console was made.
-        if guards_brokers(&node.view()) && console.check_user(&caller, Method::Get).is_ok() {
-            node.check_login(&caller)?;
+        if caller.principal == Principal::ANONYMOUS && requires_login(&node.view()) {
+            return Ok(respond(console::login_needed()));
         }
+        let deletable = has_password(node, &caller).then(|| caller.clone());
         let mut answer = self.data_for(console, node, caller, (&head, method, path), &body).await?;
+        if let Some(caller) = deletable {
+            answer = until_deleted(answer, node.clone(), caller, StreamFormat::Events);
+        }
         // The login may have ended in the meantime.
         let renewed =
             self.ticket(node, &head.headers).and_then(|ticket| ticket.renewed(node.clock.now().wall));
@@ -306,7 +307,10 @@ impl ConsoleService {
             };
             let (path, query, body) = (format!("/{path}"), query.to_owned(), body.to_vec());
             let request = api::Request { method, path, query, body };
-            let response = self.schemas.answer_for(node, &caller, request).await?;
+            let response = match self.schemas.answer_for(node, &caller, request).await {
+                Ok(response) => response,
+                Err(refused) => return Ok(as_registry_error(refused, "application/json").await),
+            };
             let status = StatusCode::from_u16(response.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
             return Ok(json(status, response.body));
         }
@@ -324,15 +328,26 @@ impl ConsoleService {
         let mut request = super::scripts::request(&head, incoming).await?;
         let caller = self.caller((node, client), &head.headers).await?;
         console.check_user(&caller, Method::Get).map_err(|refused| Box::new(respond(refused)))?;
+        if caller.principal == Principal::ANONYMOUS && requires_login(&node.view()) {
+            return Ok(respond(console::login_needed()));
+        }
         node.check_login(&caller)?;
         request.read_only = console.check_user(&caller, Method::Post).is_err();
-        Ok(super::scripts::answer(&self.http, &self.shared.scripts, &caller, request).await)
+        let is_deletable = has_password(node, &caller);
+        let answer = super::scripts::answer(&self.http, &self.shared.scripts, &caller, request).await;
+        Ok(if is_deletable {
+            until_deleted(answer, node.clone(), caller, StreamFormat::SqlLines)
+        } else {
+            answer
+        })
     }
 
     /// The login in the cookie of a request, if all nodes accept it.
     fn ticket(&self, node: &State, headers: &HeaderMap) -> Option<Ticket> {
         let view = node.view();
-        let proofs = |user: &str| State::proofs(&view, user);
+        let proofs = |user: &str| {
+            State::proofs(&view, user).iter().map(|proof| since_last_logout(&view, user, proof)).collect()
+        };
         let ticket = Ticket::open(token(headers)?, &*view.node.encryption, node.clock.now().wall, proofs)?;
         (!self.shared.ended.has(&ticket)).then_some(ticket)
     }
@@ -389,11 +404,29 @@ impl ConsoleService {
 }
 
 impl ConsoleService {
+    /// The browser keeps its cookie if the other nodes would still accept it, so that the user can try again.
+    async fn logout(&self, (node, client): (&State, &HttpClient), headers: &HeaderMap) -> Answer {
+        self.shared.logins.end(headers);
+        if let Some(ticket) = self.ticket(node, headers) {
+            let view = node.view();
+            let own = Arc::new(Caller::of_node(view.node.config.node_id));
+            let gateway = gateway::transport(node.router.clone(), node.view.clone(), own);
+            if let Err(cause) = console_logout::store(&view, gateway, &ticket.user).await {
+                let says = format!("The logout cannot be stored, so you are still logged in: {cause}");
+                let error = json!({ "error": { "name": "BROKER_NOT_AVAILABLE", "code": 8, "says": says } });
+                return json(StatusCode::SERVICE_UNAVAILABLE, error.to_string());
+            }
+            self.shared.ended.add(ticket, node.clock.now().wall);
+        }
+        with_cookie("", client.is_encrypted)
+    }
+
     /// Begins a login, and returns what the cookie contains.
     fn begin(&self, node: &State, view: &View, login: Login) -> std::io::Result<String> {
         let now = node.clock.now();
         if let Some(proof) = State::proof(view, &login.user, login.password) {
-            let ticket = Ticket::new(login.user.clone(), proof, now.wall)?;
+            let ticket =
+                Ticket::new(login.user.clone(), since_last_logout(view, &login.user, &proof), now.wall)?;
             if let Some(token) = ticket.seal(&*view.node.encryption) {
                 return Ok(token);
             }
@@ -428,7 +461,7 @@ pub(super) fn access(view: &View, is_local: bool) -> Option<Access> {
         None => return None,
     };
     let has_schemas = !config.http.schema_registry.is_empty();
-    Some(Access { is_read_only, needs_login: has_sasl || guards_brokers(view), has_schemas })
+    Some(Access { is_read_only, needs_login: has_sasl || requires_login(view), has_schemas })
 }
 
 fn origin(headers: &HeaderMap) -> Origin<'_> {

@@ -8,9 +8,8 @@ use auth::sasl::{PasswordDigest, Refusal};
 use auth::{Secret, sasl};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use broker::{Action, Caller, Operation, Principal, ResourceType, Turn, View};
+use broker::{Action, Caller, ClientAuthentication, Operation, Principal, ResourceType, Turn, View};
 use cluster::config::HTTP_LISTENER;
-use cluster::config::RegisteredSettings;
 use hyper::{HeaderMap, StatusCode, header};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -172,18 +171,24 @@ impl State {
         Some(user)
     }
 
-    /// Without an authorizer, only the login keeps strangers out. So HTTP demands one if all listeners for clients do.
+    /// Requires a login if all listeners for clients do. With an authorizer, [`Self::may`] decides for each resource instead.
     pub(super) fn check_login(&self, caller: &Caller) -> Result<(), Refused> {
         let view = self.view();
-        let config = &view.node.config;
-        let is_needed = config.authorizer.is_none() && config.listeners.authenticates_clients();
-        if caller.principal == Principal::ANONYMOUS && (is_needed || guards_brokers(&view)) {
-            return Err(login_needed("A login is needed.\n"));
+        if caller.principal != Principal::ANONYMOUS {
+            return Ok(());
         }
-        Ok(())
+        match view.client_authentication() {
+            ClientAuthentication::Required if view.node.config.authorizer.is_none() => {
+                Err(login_needed("A login is needed.\n"))
+            }
+            ClientAuthentication::Unknown => {
+                Err(Box::new(plain(StatusCode::SERVICE_UNAVAILABLE, "This controller has no broker yet.\n")))
+            }
+            ClientAuthentication::Required | ClientAuthentication::Optional => Ok(()),
+        }
     }
 
-    /// Whether the client of a request has a right.
+    /// Whether the client of a request has a right. Where clients must authenticate, an anonymous one needs an ACL that names it.
     pub(super) fn may(
         &self,
         caller: &Caller,
@@ -194,6 +199,9 @@ impl State {
         let view = self.view();
         let mut allowed = [false];
         let action = Action { operation, resource, name: Some(name) };
+        if caller.principal == Principal::ANONYMOUS && requires_login(&view) {
+            return view.is_allowed_by_name(caller, &action);
+        }
         view.node.authorizer.authorize(&view.image, caller, &[action], &mut allowed);
         allowed[0]
     }
@@ -219,14 +227,9 @@ impl State {
     }
 }
 
-/// True on a dedicated controller whose HTTP clients would otherwise bypass the authentication of all brokers.
-pub(super) fn guards_brokers(view: &View) -> bool {
-    let config = &view.node.config;
-    let mut settings = view.image.brokers().map(|broker| broker.settings.as_ref()).peekable();
-    !config.roles.broker
-        && config.authorizer.is_none()
-        && settings.peek().is_some()
-        && settings.all(|settings| settings.is_some_and(RegisteredSettings::authenticates_clients))
+/// Whether all listeners for Kafka clients require a login or a certificate.
+pub(super) fn requires_login(view: &View) -> bool {
+    view.client_authentication() == ClientAuthentication::Required
 }
 
 /// The credential of a SCRAM user.

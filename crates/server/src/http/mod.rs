@@ -5,6 +5,7 @@ mod client_metrics;
 mod connections;
 mod console;
 mod console_login;
+mod console_logout;
 mod console_ticket;
 mod groups;
 mod health_metrics;
@@ -14,6 +15,8 @@ mod limit_metrics;
 mod login;
 mod metrics;
 pub(crate) mod process;
+mod rebinding;
+mod revocation;
 mod schemas;
 mod scripts;
 mod topic_metrics;
@@ -202,6 +205,9 @@ impl Service for MainService {
         if matches!(request.uri().path(), "/" | console::SQL) || request.uri().path().starts_with("/ui") {
             return self.console.answer(client, request).await;
         }
+        if let Err(refused) = rebinding::check(&self.http, client, request.headers()) {
+            return *refused;
+        }
         if request.uri().path().starts_with(ingest::PREFIX) {
             return ingest::answer(&self.http, &self.console, client, request).await;
         }
@@ -222,8 +228,17 @@ impl MainService {
         let Some(node) = self.http.node.get() else {
             return Err(Box::new(plain(StatusCode::SERVICE_UNAVAILABLE, "there is no node yet\n")));
         };
-        let caller = node.caller(client, request.headers()).await?;
-        node.authorize(&caller, Operation::Describe, ResourceType::Cluster, CLUSTER_NAME)?;
+        if !node.view().node.config.http.has_public_metrics {
+            let caller = node.caller(client, request.headers()).await?;
+            node.authorize(&caller, Operation::Describe, ResourceType::Cluster, CLUSTER_NAME).map_err(
+                |refused| match refused.status() {
+                    StatusCode::UNAUTHORIZED => {
+                        login::login_needed("A login is needed, unless ottla.http.metrics.public is true.\n")
+                    }
+                    _ => refused,
+                },
+            )?;
+        }
         let census = census::take(node.view(), &node.shared).await;
         let scrape = Scrape { state: node.clone(), census, groups: node.groups.fresh().await };
         // Writing into a String fails only when an encoder is wrong.

@@ -1,16 +1,18 @@
 //! The schema registry by HTTP: rights, headers, and schemas by id, which never change and are kept here for a moment.
 
 use super::connections::{Answer, HttpClient, Refused, Service, body, plain, typed};
-use super::{HttpState, State};
+use super::{HttpState, State, rebinding};
 use base::{Instant, Span};
 use broker::audit::Change;
 use broker::{CLUSTER_NAME, Caller, Operation, ResourceType, SchemaCall, SchemaCallback, SchemasMail};
 use bytes::Bytes;
+use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
 use hyper::{HeaderMap, Request, StatusCode, header};
 use jobs::protocol::SchemaReply;
 use schema_registry::api::{self, Failure, Method, Need, Response};
 use schema_registry::registry::names;
+use serde_json::json;
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::oneshot;
@@ -23,6 +25,9 @@ const KEPT_FOR: Span = Span::from_secs(5);
 /// The most responses that are kept, and the largest of them.
 const KEPT_MAX: usize = 2_000;
 const KEPT_BYTES_MAX: usize = 16 << 10;
+
+/// The error code of a denied operation in Confluent's API.
+const FORBIDDEN_CODE: u16 = 40301;
 
 /// The types of JSON that clients use, the usual one first.
 const TYPES: [&str; 3] =
@@ -50,8 +55,24 @@ impl Service for SchemaService {
             Some(node) => self.handle(node, client, request).await,
             None => Ok(Failure::unavailable(50004, "The node is starting").into()),
         };
-        answered.map_or_else(|refused| *refused, |response| json(content_type, &response))
+        match answered {
+            Ok(response) => json(content_type, &response),
+            Err(refused) => as_registry_error(refused, content_type).await,
+        }
     }
+}
+
+/// A refusal in plain text as the registry's JSON, which is all that its clients can parse.
+pub(super) async fn as_registry_error(refused: Refused, content_type: &str) -> Answer {
+    let (head, text) = refused.into_parts();
+    let Ok(text) = text.collect().await;
+    let code = if head.status == StatusCode::FORBIDDEN { FORBIDDEN_CODE } else { head.status.as_u16() };
+    let body = json!({ "error_code": code, "message": String::from_utf8_lossy(&text.to_bytes()).trim() });
+    let mut answer = typed(head.status, content_type, body.to_string());
+    if let Some(challenge) = head.headers.get(header::WWW_AUTHENTICATE) {
+        answer.headers_mut().insert(header::WWW_AUTHENTICATE, challenge.clone());
+    }
+    answer
 }
 
 impl SchemaService {
@@ -62,6 +83,7 @@ impl SchemaService {
         request: Request<Incoming>,
     ) -> Result<Response, Refused> {
         let (head, incoming) = request.into_parts();
+        rebinding::check(&self.http, client, &head.headers)?;
         let method = match head.method {
             hyper::Method::GET | hyper::Method::HEAD => Method::Get,
             hyper::Method::POST => Method::Post,
@@ -205,7 +227,8 @@ fn check_subjects(node: &State, caller: &Caller, response: &Response) -> Result<
 }
 
 fn is_json(headers: &HeaderMap) -> bool {
-    let Some(value) = headers.get(header::CONTENT_TYPE) else { return true };
+    // A page of any site can make a browser post a body without a type, but not one with these types.
+    let Some(value) = headers.get(header::CONTENT_TYPE) else { return !headers.contains_key(header::ORIGIN) };
     let text = value.to_str().unwrap_or_default();
     let name = text.split(';').next().unwrap_or_default().trim();
     TYPES.contains(&name) || name == "application/octet-stream"
@@ -262,6 +285,7 @@ mod tests {
         )));
         assert!(!is_json(&headers(header::CONTENT_TYPE, "text/plain")));
         assert!(is_json(&HeaderMap::new()));
+        assert!(!is_json(&headers(header::ORIGIN, "https://shop.example")));
     }
 
     #[test]

@@ -35,6 +35,11 @@ pub fn validate(sources: &Sources) -> Validation {
     let is_checked = |(at, dir): &(usize, String)| *at == 0 || data_dir::is_readable(dir.as_ref());
     let dirs = data_dirs(&settings).into_iter().enumerate().filter(is_checked);
     errors.extend(dirs.filter_map(|(_, dir)| Some(crate::check_data_dir(dir.as_ref()).err()?.0)));
+    match data_dir::unnamed(&settings) {
+        Some(dir) if data_dir::is_new(dir.as_ref()) => errors.push(data_dir::UNNAMED.to_owned()),
+        Some(dir) => warnings.push(data_dir::temporary(&dir).to_string()),
+        None => {}
+    }
     let mut review = review(&settings, is_upgraded);
     errors.append(&mut review.errors);
     warnings.append(&mut review.warnings);
@@ -46,6 +51,7 @@ pub fn validate(sources: &Sources) -> Validation {
         errors.extend(unusable_files(config));
         errors.extend(crate::objects::Objects::open(&config.remote, &review.settings).err());
         errors.extend(data_dir::other_owner(config));
+        errors.extend(config.exposure_error().filter(|_| data_dir::is_new(config.log.dir.as_ref())));
         config.peers.own_subjects = peer_trust::own_subjects(config);
         let mut refusals = refused_certificates(config);
         peer_trust::review(config, &mut refusals, &mut warnings);

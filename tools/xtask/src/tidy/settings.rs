@@ -42,6 +42,7 @@ const NAMED: &[(&str, &str, &str)] = &[
     ("ottla.mirror.source.id ottla.mirror.source.topic", "crates/cli/tests/mirrors/with_deadlines.rs", "a_mirror_keeps_its_records_when_its_source_is_recreated"),
     ("ottla.unregister.when.stopped", "crates/broker/src/settings_tests/nodes.rs", "a_broker_that_is_marked_for_removal_is_unregistered_once_it_stops"),
     ("ottla.store.access.key.id ottla.store.endpoint ottla.store.region ottla.store.secret.access.key", "crates/cli/tests/backups/with_deadlines/tiers.rs", "a_bucket_serves_old_records_and_survives_its_cluster"),
+    ("ottla.store.ca.file", "crates/cli/tests/startup.rs", "a_store_that_lacks_a_ca_or_a_supported_identity_names_what_works"),
     ("ottla.store.instance.credentials", "crates/cli/tests/backups/with_deadlines/tiers.rs", "a_node_asks_for_instance_credentials_only_if_it_may"),
     ("process.roles", "crates/broker/src/metadata/tests.rs", "controllers_and_brokers_may_be_nodes_of_their_own"),
     ("replica.selector.class", "crates/broker/src/replication/failover.rs", "a_consumer_reads_committed_records_from_the_replica_in_its_rack"),

@@ -40,6 +40,7 @@ impl Metadata {
             )
         });
         self.shared.health.set_part(Check::Trust, "joiners", joiners);
+        self.shared.health.set_part(Check::Settings, "listeners", self.view.exposure(&self.shared));
         self.shared.health.set_part(Check::Settings, "quorum", self.of_ignored_quorum());
         let remedy = if is_rejected { "Resolve this broker's `trust` fault first" } else { CHECK_NETWORK };
         let peers = measured.unreachable.iter().filter_map(|link| of_link(link, remedy));

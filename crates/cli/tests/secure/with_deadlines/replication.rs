@@ -23,6 +23,7 @@ fn site() -> Site {
         controller.listener.names=NODES
         controller.quorum.voters=1@{HOST}:{}
         inter.broker.listener.name=CLIENTS
+        ottla.nodes.network.trusted=true
         authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
         allow.everyone.if.no.acl.found=true",
         site.ports[0][1]

@@ -25,6 +25,8 @@ pub struct HttpConfig {
     pub ingest: Option<bool>,
     /// The origins of the web pages that may post records.
     pub ingest_origins: Vec<String>,
+    /// Whether the metrics need neither a login nor a permission.
+    pub has_public_metrics: bool,
 }
 
 /// What the console may do.
@@ -71,7 +73,8 @@ impl HttpConfig {
                 (origin == "*" || host.is_some_and(|host| !host.is_empty() && !host.contains(['/', '*'])))
                     .then(|| origin.trim_end_matches('/').to_ascii_lowercase())
             })?;
-        Ok(Self { listeners, schema_registry, tls, console, ingest, ingest_origins })
+        let has_public_metrics = get.flag(PUBLIC_METRICS);
+        Ok(Self { listeners, schema_registry, tls, console, ingest, ingest_origins, has_public_metrics })
     }
 }
 
@@ -92,6 +95,7 @@ const CONSOLE: &str = "ottla.console";
 const INGEST: &str = "ottla.http.ingest.enable";
 const INGEST_ORIGINS: &str = "ottla.http.ingest.origins";
 const LISTENERS: &str = "ottla.http.listeners";
+const PUBLIC_METRICS: &str = "ottla.http.metrics.public";
 const SCHEMA_REGISTRY: &str = "ottla.schema.registry.listeners";
 
 /// The keys, sorted by name.
@@ -101,6 +105,7 @@ pub(in crate::config) const KEYS: &[ConfigKey] = &[
     row(INGEST, Kind::Boolean, None, Valid::Any, Update::ReadOnly, None, Effect::Used("Whether POST /topics/NAME writes records. Without it, that is on where only this machine can connect, or where clients must authenticate.")),
     row(INGEST_ORIGINS, Kind::List, None, Valid::Any, Update::ReadOnly, None, Effect::Used("The origins of the web pages that may post records, such as https://shop.example.com, or * for all.")),
     row(LISTENERS, Kind::List, None, Valid::Any, Update::ReadOnly, None, Effect::Used("Where health and metrics are served, as http://HOST:PORT or https://HOST:PORT. TLS uses the settings of listener.name.http.ssl.…, or ssl.… without them.")),
+    row(PUBLIC_METRICS, Kind::Boolean, Some("false"), Valid::Any, Update::ReadOnly, None, Effect::Used("Whether /metrics needs neither a login nor a permission. The metrics name topics, groups, users and client addresses.")),
     row(SCHEMA_REGISTRY, Kind::List, None, Valid::Any, Update::ReadOnly, None, Effect::Used("Where the schema registry is served, as http://HOST:PORT or https://HOST:PORT. If unset, this node serves no registry.")),
 ];
 

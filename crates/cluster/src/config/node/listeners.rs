@@ -10,6 +10,9 @@ use alloc::vec::Vec;
 /// The listener that Kafka's brokers use among themselves unless a file names another.
 pub(super) const DEFAULT_INTER_BROKER: &str = "PLAINTEXT";
 
+/// The key that declares the network between nodes trusted.
+pub const TRUSTED_NETWORK_KEY: &str = "ottla.nodes.network.trusted";
+
 /// Kafka's security protocols.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SecurityProtocol {
@@ -33,6 +36,10 @@ impl SecurityProtocol {
 
     pub(super) fn from_name(name: &str) -> Option<Self> {
         Self::NAMES.iter().find(|(known, _)| known.eq_ignore_ascii_case(name)).map(|(_, protocol)| *protocol)
+    }
+
+    pub(super) fn name(self) -> &'static str {
+        Self::NAMES.iter().find(|(_, protocol)| *protocol == self).map_or("", |(name, _)| name)
     }
 
     /// Whether connections are encrypted.
@@ -73,6 +80,13 @@ pub fn is_wildcard(host: &str) -> bool {
     host.is_empty() || host.parse::<core::net::IpAddr>().is_ok_and(|ip| ip.is_unspecified())
 }
 
+/// True for `localhost` and for loopback addresses. Other names are not resolved.
+#[must_use]
+pub fn is_loopback(host: &str) -> bool {
+    host.eq_ignore_ascii_case("localhost")
+        || host.parse::<core::net::IpAddr>().is_ok_and(|ip| ip.is_loopback())
+}
+
 /// The settings of listeners.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListenerConfig {
@@ -90,6 +104,8 @@ pub struct ListenerConfig {
     pub inter_broker_name: Option<String>,
     /// Whether nodes may connect to each other without TLS, although their listener has it.
     pub is_tls_optional: bool,
+    /// Whether the operator has declared that only nodes can reach the listener between nodes.
+    pub is_network_trusted: bool,
 }
 
 impl ListenerConfig {
@@ -113,6 +129,7 @@ impl ListenerConfig {
             controller_names: names(get, "controller.listener.names"),
             inter_broker_name: inter_broker_name(get, &all),
             is_tls_optional: get.flag("ottla.nodes.tls.optional"),
+            is_network_trusted: get.flag(TRUSTED_NETWORK_KEY),
             all,
             protocols,
         };

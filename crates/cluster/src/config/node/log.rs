@@ -111,7 +111,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
     row("log.cleaner.min.compaction.lag.ms", Kind::Long, Some("0"), Valid::Any, Update::Dynamic, None, Effect::Used("The default for min.compaction.lag.ms.")),
     row("log.cleaner.threads", Kind::Int, Some("1"), Valid::Any, Update::Dynamic, None, Effect::None),
     row("log.cleanup.policy", Kind::List, Some("delete"), Valid::OneOf(&["compact", "delete"]), Update::Dynamic, None, Effect::Used("The default retention policy for old segments: delete, compact or both.")),
-    row("log.dir", Kind::List, Some("/tmp/kafka-logs"), Valid::Any, Update::ReadOnly, None, Effect::Used("Used when log.dirs is not set.")),
+    row("log.dir", Kind::List, Some("/tmp/kafka-logs"), Valid::Any, Update::ReadOnly, None, Effect::Used("Used when log.dirs is not set. A new node needs one of the two; the default is only for a node that is already stored there.")),
     row("log.dir.failure.timeout.ms", Kind::Long, Some("30000"), Valid::Any, Update::ReadOnly, None, Effect::None),
     row("log.dirs", Kind::List, None, Valid::Any, Update::ReadOnly, None, Effect::Used("The data directories, one for each disk. The first also has the metadata.")),
     row("log.flush.interval.messages", Kind::Long, Some("9223372036854775807"), Valid::AtLeast(1), Update::Dynamic, None, Effect::Used("The default for flush.messages: 1 means flushed, the maximum value means replicated.")),

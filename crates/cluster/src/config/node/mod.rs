@@ -2,6 +2,7 @@
 
 mod controller;
 mod delegation;
+mod exposure;
 mod fetch;
 mod group_coordinator;
 mod http;
@@ -40,7 +41,9 @@ pub(super) use issuer::GROUPS_CLAIM_KEY;
 pub use issuer::IssuerConfig;
 pub use jaas_file::jaas_settings;
 pub use kerberos::KerberosConfig;
-pub use listeners::{Listener, ListenerConfig, SecurityProtocol, is_wildcard};
+pub use listeners::{
+    Listener, ListenerConfig, SecurityProtocol, TRUSTED_NETWORK_KEY, is_loopback, is_wildcard,
+};
 pub use log::{LogConfig, LogUpkeep};
 pub use network::NetworkConfig;
 pub use peers::{Connector, INTER_BROKER_LEVEL, NodeLogin, PeerConfig, Route};

@@ -21,6 +21,9 @@ pub const STORE_VARIABLES: [(&str, &str); 4] = [
     (SECRET, "AWS_SECRET_ACCESS_KEY"),
 ];
 
+/// The key of the file with the private CA of a store.
+pub const STORE_CA_KEY: &str = "ottla.store.ca.file";
+
 const CACHE: &str = "ottla.remote.cache.bytes";
 const ENDPOINT: &str = "ottla.store.endpoint";
 const KEY_ID: &str = "ottla.store.access.key.id";
@@ -82,6 +85,7 @@ pub(in crate::config) const OWN_KEYS: &[ConfigKey] = &[
     row(SWEEP_INTERVAL, Kind::Long, Some("60000"), Valid::Range { low: 1_000, high: 86_400_000 }, Update::Dynamic, None, Effect::Used("How often a leader lists the objects of a tiered partition to find lost ones. It is stretched so that a broker sends about 30 list requests per interval.")),
     row(UPLOAD_INTERVAL, Kind::Long, Some("3600000"), Valid::AtLeast(0), Update::Dynamic, None, Effect::Used("How long the records of a tiered topic's active segment wait for their upload.")),
     row(KEY_ID, Kind::Password, None, Valid::Any, Update::ReadOnly, None, Effect::Used("The access key of an S3 store; by default AWS_ACCESS_KEY_ID.")),
+    row(STORE_CA_KEY, Kind::String, None, Valid::Any, Update::ReadOnly, None, Effect::Used("A PEM file with the CA of the store, which is trusted besides those of the system.")),
     row(ENDPOINT, Kind::String, None, Valid::Any, Update::ReadOnly, None, Effect::Used("The URL of an S3 server other than Amazon's; by default AWS_ENDPOINT_URL.")),
     row(INSTANCE_CREDENTIALS_KEY, Kind::Boolean, Some("false"), Valid::Any, Update::ReadOnly, None, Effect::Used("Whether a broker without credentials for the store asks the instance metadata service for them.")),
     row(REGION, Kind::String, None, Valid::Any, Update::ReadOnly, None, Effect::Used("The region of an S3 bucket; by default AWS_REGION.")),

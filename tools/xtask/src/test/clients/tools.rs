@@ -294,7 +294,7 @@ fn pushed_metrics(node: &Node) -> Result<(), String> {
     const PUSHED: &str = "org_apache_kafka_producer_connection_creation_total{client_id=\"perf";
     let read = || {
         let mut stream = TcpStream::connect(&node.http)?;
-        stream.write_all(b"GET /metrics HTTP/1.1\r\nhost: node\r\nconnection: close\r\n\r\n")?;
+        stream.write_all(b"GET /metrics HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n")?;
         std::io::read_to_string(stream)
     };
     let page = read().map_err(|error| format!("/metrics: {error}"))?;

@@ -20,6 +20,7 @@ const CASES: &[Case] = &[
     case("controller.listener.names", "INNER", |t| t.node("listeners=PLAINTEXT://HOST:19092,INNER://HOST:19093 max.connections=0", |t| is_served(&mut connect(t, SECOND_PORT), 0))),
     case("ottla.http.listeners", "http://HOST:19093", |t| t.node("", |t| get(t, "/health/ready").contains(" 200 "))),
     case("ottla.schema.registry.listeners", "http://HOST:19093", |t| t.node("", |t| get(t, "/schemas/types").contains("AVRO"))),
+    case("ottla.http.metrics.public", "true", |t| t.node(&format!("{SASL} ottla.http.listeners=http://HOST:19093"), |t| get(t, "/metrics").contains(" 200 OK"))),
     case("ottla.metrics.group.offsets.max", "0", |t| t.node("ottla.http.listeners=http://HOST:19093", group_is_left_out)),
     case("connections.max.idle.ms", "300", |t| t.node("", idle_connection_is_closed)),
     case("max.connections", "3", |t| t.node("", sixth_connection_is_not_served)),
