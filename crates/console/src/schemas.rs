@@ -6,7 +6,7 @@ use crate::query::encode;
 use crate::session::{Session, User};
 use crate::tasks;
 use base::{Instant, Span};
-use formats::schema_id::{ID_FOLLOWS, SchemaRef, split};
+use formats::schema_id::{self, ID_FOLLOWS, SchemaRef, split};
 use schema_registry::parsed::Parsed;
 use schema_registry::schema::{Referenced, SchemaType};
 use serde_json::{Value, json};
@@ -82,8 +82,8 @@ impl Part {
     /// The header that may have the hash of the schema.
     pub(crate) const fn header(self) -> &'static [u8] {
         match self {
-            Self::Key => b"__key_schema_id",
-            Self::Value => b"__value_schema_id",
+            Self::Key => schema_id::KEY_HEADER,
+            Self::Value => schema_id::VALUE_HEADER,
         }
     }
 }
@@ -96,7 +96,7 @@ impl Schemas {
         payload: &[u8],
         headers: wire::record::Headers<'_>,
     ) -> Content {
-        let header = { headers }.find(|header| header.key == part.header()).and_then(|header| header.value);
+        let header = schema_id::header(part.header(), headers.map(|header| (header.key, header.value)));
         let Some((schema, data)) = split(payload, header) else { return Content::Plain };
         if data.len() > PARSED_BYTES_MAX {
             return Content::Unknown(format!("It has the schema {schema}, but is too large to be decoded"));

@@ -8,6 +8,11 @@ pub const ID_FOLLOWS: u8 = 0;
 /// The first byte of a header with a hash.
 const HASH_FOLLOWS: u8 = 1;
 
+/// The header that can name the schema of a record's key.
+pub const KEY_HEADER: &[u8] = b"__key_schema_id";
+/// The header that can name the schema of a record's value.
+pub const VALUE_HEADER: &[u8] = b"__value_schema_id";
+
 /// How a record names its schema.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum SchemaRef {
@@ -67,6 +72,17 @@ pub fn with_id(id: i32, data: &[u8]) -> Vec<u8> {
     [&[ID_FOLLOWS][..], &id.to_be_bytes(), data].concat()
 }
 
+/// The value of [`KEY_HEADER`] or [`VALUE_HEADER`] among the keys and values of a record's headers.
+///
+/// The last one counts, as for Confluent's deserializers: Kafka Streams passes on the headers of its input, and the serializer
+/// of the output appends its own.
+pub fn header<'a>(
+    name: &[u8],
+    headers: impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)>,
+) -> Option<&'a [u8]> {
+    headers.filter(|(key, _)| *key == name).last()?.1
+}
+
 /// The schema of a payload, and its data. The header has priority, as for clients.
 #[must_use]
 pub fn split<'a>(payload: &'a [u8], header: Option<&[u8]>) -> Option<(SchemaRef, Cow<'a, [u8]>)> {
@@ -88,6 +104,18 @@ pub fn split<'a>(payload: &'a [u8], header: Option<&[u8]>) -> Option<(SchemaRef,
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_last_header_names_the_schema() {
+        let headers = [
+            (VALUE_HEADER, Some(&b"input"[..])),
+            (VALUE_HEADER, Some(b"output")),
+            (KEY_HEADER, Some(b"key")),
+            (KEY_HEADER, None),
+        ];
+        assert_eq!(header(VALUE_HEADER, headers.into_iter()), Some(&b"output"[..]));
+        assert_eq!(header(KEY_HEADER, headers.into_iter()), None);
+    }
 
     #[test]
     fn the_header_has_priority_over_the_payload() {

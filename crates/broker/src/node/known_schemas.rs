@@ -3,7 +3,7 @@
 use base::{Instant, Span};
 use cluster::config::{SchemaCheck, SchemaChecks, SubjectName};
 pub(crate) use formats::schema_id::SchemaRef;
-use formats::schema_id::split;
+use formats::schema_id::{self, split};
 use schema_registry::parsed::Parsed;
 use schema_registry::schema::{Referenced, SchemaType};
 use serde::Deserialize;
@@ -97,15 +97,15 @@ impl KnownSchemas {
         now: Instant,
     ) -> Result<(), Problem> {
         let header =
-            |name: &[u8]| record.headers().find(|header| header.key == name).and_then(|header| header.value);
+            |name| schema_id::header(name, record.headers().map(|header| (header.key, header.value)));
         if let Some(check) = &checks.key {
-            self.check_part(("key", topic), check, record.key, header(b"__key_schema_id"), now)?;
+            self.check_part(("key", topic), check, record.key, header(schema_id::KEY_HEADER), now)?;
         }
         match (&checks.value, record.value) {
             // A tombstone has no schema.
             (None, _) | (_, None) => Ok(()),
             (Some(check), value) => {
-                self.check_part(("value", topic), check, value, header(b"__value_schema_id"), now)
+                self.check_part(("value", topic), check, value, header(schema_id::VALUE_HEADER), now)
             }
         }
     }

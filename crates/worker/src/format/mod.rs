@@ -23,6 +23,7 @@ pub(crate) use columns::scale_of;
 pub(crate) use debezium::{UNCHANGED, encoded_column, key_of, with_unchanged};
 pub(crate) use decoder::Decoder;
 pub(crate) use encoder::Encoder;
+pub(crate) use formats::schema_id::{KEY_HEADER, VALUE_HEADER};
 pub(crate) use interface::{Finding, Writer};
 pub(crate) use json::write::{Objects, Style, Values, enclose};
-pub(crate) use schemas::{KEY_HEADER, Payload, Schemas, VALUE_HEADER};
+pub(crate) use schemas::{Payload, Schemas};

@@ -6,7 +6,7 @@ use crate::record::Record;
 use crate::stop::Stop;
 use formats::row::RowType;
 use formats::schema::Referenced;
-use formats::schema_id::{SchemaRef, split};
+use formats::schema_id::{self, KEY_HEADER, SchemaRef, VALUE_HEADER, split};
 use jobs::protocol::SchemaReply;
 use schema_registry::parsed::Parsed;
 use serde_json::Value;
@@ -21,10 +21,6 @@ use std::time::{Duration, Instant};
 /// The most schemas that one script looks up. Binary values without a schema can name any number.
 const SCHEMAS_MAX: usize = 1_000;
 const MISSING_FOR: Duration = Duration::from_secs(1);
-
-/// The headers that can name a schema in place of the first bytes.
-pub(crate) const KEY_HEADER: &[u8] = b"__key_schema_id";
-pub(crate) const VALUE_HEADER: &[u8] = b"__value_schema_id";
 
 /// The key or the value of a record.
 #[derive(Clone, Copy)]
@@ -53,11 +49,8 @@ impl<'a> Payload<'a> {
 
     /// Its schema, and the data after that.
     pub(crate) fn framed(self) -> Option<(SchemaRef, Cow<'a, [u8]>)> {
-        let header = self.record.headers.iter().rfind(|header| header.key == self.header);
-        split(
-            self.data.filter(|_| self.record.line.is_none())?,
-            header.and_then(|header| header.value.as_deref()),
-        )
+        let headers = self.record.headers.iter().map(|header| (&*header.key, header.value.as_deref()));
+        split(self.data.filter(|_| self.record.line.is_none())?, schema_id::header(self.header, headers))
     }
 }
 
