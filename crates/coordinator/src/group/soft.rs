@@ -3,7 +3,7 @@
 use super::alarms::Alarms;
 use super::classic::{self, JoinError, LiveGroup, SyncError, Turn};
 use super::config::GroupConfig;
-use super::consumer::ConsumerGroups;
+use super::consumer::{ConsumerGroups, Downgraded};
 use super::event::{Event, Reason};
 use super::hard::{Hard, HardGroup};
 use super::ids::GroupId;
@@ -148,17 +148,21 @@ impl Soft {
         }
     }
 
-    /// Takes a consumer group that has become a classic one. Its members join again.
+    /// Takes a consumer group that has become a classic one.
     pub(super) fn downgrade(
         &mut self,
         hard: &Hard,
         id: &GroupId,
-        live: LiveGroup,
+        Downgraded { live, needs_rebalance }: Downgraded,
         now: Now,
         out: &mut Outcome,
     ) {
         self.groups.insert(id.clone(), live);
-        self.with(hard, id, now, out, |turn| turn.prepare_rebalance(Reason::Downgraded));
+        self.with(hard, id, now, out, |turn| {
+            if needs_rebalance {
+                turn.prepare_rebalance(Reason::Downgraded);
+            }
+        });
     }
 
     /// Refuses all requests that wait, and drops all groups. The next command would load them from the log.

@@ -180,6 +180,15 @@ impl Turn<'_> {
         }
     }
 
+    /// Makes a member the leader of a group that was downgraded without a rebalance. Java clients notice new partitions only
+    /// as the leader.
+    pub(in crate::group) fn appoint_leader(&mut self, id: &MemberId) -> Joined {
+        self.live.roster.set_leader(id);
+        let record = self.metadata_record();
+        self.out.record(record);
+        self.joined(id, true)
+    }
+
     /// If the old id still had to send SyncGroup, the new id has to.
     fn rename_missing(&mut self, old: &MemberId, new: &MemberId) {
         if let Phase::Stable { sync: Some(sync) } | Phase::CompletingRebalance { sync } = &mut self.live.phase

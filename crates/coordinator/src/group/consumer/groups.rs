@@ -40,6 +40,13 @@ pub(in crate::group) struct TargetGroup<'a> {
     pub(in crate::group) records: Vec<Record>,
 }
 
+/// A consumer group that has become a classic one.
+pub(in crate::group) struct Downgraded {
+    pub(in crate::group) live: LiveGroup,
+    /// False if all members have their final partitions, in the same generation.
+    pub(in crate::group) needs_rebalance: bool,
+}
+
 /// What every command needs.
 pub(in crate::group) struct CommandContext<'a> {
     pub(in crate::group) hard: &'a Hard,
@@ -79,7 +86,7 @@ impl ConsumerGroups {
         target: TargetGroup<'_>,
         context: CommandContext<'_>,
         step: impl FnOnce(&mut Turn<'_>) -> Result<T, E>,
-    ) -> Result<(T, Option<LiveGroup>), E> {
+    ) -> Result<(T, Option<Downgraded>), E> {
         let TargetGroup { id, group, records } = target;
         let CommandContext { hard, config, now, events, out } = context;
         let own = self.config_of(id, config);
@@ -117,7 +124,7 @@ impl ConsumerGroups {
             hit!(consumer_group_downgraded);
             out.records
                 .extend(known.tombstones().map(|record| Record::Consumer { group: id.clone(), record }));
-            let metadata = Some(classic.metadata(now.wall));
+            let metadata = Some(classic.live.metadata(now.wall));
             out.record(Record::GroupMetadata { group: id.clone(), metadata });
             self.forget(id, known);
             return Ok((value, Some(classic)));

@@ -11,6 +11,7 @@ use crate::group::deadlines::heartbeat_interval;
 use crate::group::event::Reason;
 use crate::group::ids::{Epoch, MemberId};
 use crate::group::record::Record;
+use alloc::borrow::Cow;
 use alloc::sync::Arc;
 use base::{Span, TopicId, hit};
 
@@ -131,7 +132,7 @@ impl Turn<'_> {
         if known.is_none() || *old != new {
             self.write(ConsumerRecord::Member(id.clone(), Some(Arc::new(new.clone()))));
             is_other |= self.change_pattern(&old, &new, &request.visible)?;
-            is_other |= self.assignor() != assignor;
+            is_other |= self.assignor() != assignor && !self.is_target_current();
         }
         let reason = match (is_other, known) {
             (true, None) => Some(Reason::Joined { member: id.clone(), client: None }),
@@ -178,8 +179,11 @@ impl Turn<'_> {
             return present;
         }
         let after = Arc::new(after);
-        // The last record of the decision: no step looks at its effect, so the group need not be copied for it.
         let record = ConsumerRecord::Assignment(id.clone(), Some(after.clone()));
+        // This is the last record of the decision, so the group is not copied for it. Only a downgrade reads its effect.
+        if let Cow::Owned(group) = &mut self.group {
+            group.replay(&record);
+        }
         self.records.push(Record::Consumer { group: self.id.clone(), record });
         after
     }

@@ -52,7 +52,7 @@ mod turn;
 
 pub use command::*;
 pub use error::{ConsumerHeartbeatError, ConsumerRefused};
-pub(super) use groups::ConsumerGroups;
+pub(super) use groups::{ConsumerGroups, Downgraded};
 pub use partitions::{PartitionMap, Partitions};
 pub use record::*;
 pub use reply::*;

@@ -52,9 +52,19 @@ impl Shard<'_> {
             }
             None => return Err(ConsumerHeartbeatError::GroupIdNotFound.into()),
         };
+        let was_stable =
+            is_new && self.soft.live(&request.group).is_some_and(|live| live.state() == GroupState::Stable);
         let result = self.with_consumers(target, |turn| match request.epoch {
             Epoch::LEAVING | Epoch::AWAY => turn.leave(request),
-            _ => turn.heartbeat(request),
+            _ => {
+                // Any other member changes the assignment anyway.
+                if was_stable
+                    && request.instance.as_ref().is_some_and(|name| turn.group.of_instance(name).is_some())
+                {
+                    turn.adopt_classic_assignment();
+                }
+                turn.heartbeat(request)
+            }
         });
         if result.is_ok() && is_new {
             // If there was a classic group, it has become this one.
@@ -95,8 +105,8 @@ impl Shard<'_> {
         let context = CommandContext { hard: self.hard, config, now: self.now, events, out: &mut self.out };
         let id = target.id;
         let (value, classic) = consumers.run(target, context, step)?;
-        if let Some(live) = classic {
-            self.soft.downgrade(self.hard, id, live, self.now, &mut self.out);
+        if let Some(downgraded) = classic {
+            self.soft.downgrade(self.hard, id, downgraded, self.now, &mut self.out);
         }
         Ok(value)
     }
@@ -133,7 +143,17 @@ impl Shard<'_> {
 
     pub(in crate::group) fn join_consumers(&mut self, token: Token, request: &JoinGroup) {
         let Some(target) = open(self.hard, &request.group) else { return };
-        let result = self.with_consumers(target, |turn| turn.classic_join(request));
+        let mut result = self.with_consumers(target, |turn| turn.classic_join(request));
+        let is_downgraded =
+            self.soft.live(&request.group).is_some_and(|live| live.state() == GroupState::Stable);
+        if let Ok(joined) = &mut result
+            && is_downgraded
+            && request.can_skip_assignment
+        {
+            *joined = self.soft.with(self.hard, &request.group, self.now, &mut self.out, |turn| {
+                turn.appoint_leader(&joined.member)
+            });
+        }
         self.add_reply(token, Reply::Join(result));
     }
 

@@ -40,6 +40,14 @@ impl Turn<'_> {
         });
     }
 
+    /// True if the target is that of the group's epoch, and the assignor would not change it.
+    pub(super) fn is_target_current(&self) -> bool {
+        let is_same =
+            |(id, target): &(MemberId, Partitions)| self.group.target(id).is_some_and(|old| **old == *target);
+        self.group.target_epoch().epoch == self.group.epoch().epoch
+            && self.topics.image().is_some_and(|image| self.compute_target(image).iter().all(is_same))
+    }
+
     fn compute_target(&self, image: &Image) -> Vec<(MemberId, Partitions)> {
         let (mut spec, topics) = self.spec(image);
         self.assignor().assign(&mut spec);

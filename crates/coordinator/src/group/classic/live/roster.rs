@@ -214,8 +214,8 @@ impl Roster {
         true
     }
 
-    /// Makes `id` the leader, as the log says.
-    pub(super) fn set_leader(&mut self, id: &MemberId) {
+    /// Makes `id` the leader, if it is a member.
+    pub(in crate::group) fn set_leader(&mut self, id: &MemberId) {
         if self.contains(id) {
             self.leader = Some(id.clone());
         }
