@@ -48,18 +48,21 @@ impl Program {
         [&self.first_time, "-Xmx400m", "-XX:TieredStopAtLevel=1", "-cp", &self.class_path, "Streams", what]
     }
 
+    fn state_directory(&self, number: usize) -> PathBuf {
+        self.lane.join(format!("state-{number}"))
+    }
+
     /// Starts an instance of the application on its directory as it is.
     fn instance(&self, number: usize) -> Result<Child, String> {
         let log = self.lane.join(format!("instance-{number}.log"));
         let failed = |error: std::io::Error| format!("{}: {error}", log.display());
         let output = File::options().append(true).create(true).open(&log).map_err(failed)?;
         let errors = output.try_clone().map_err(failed)?;
-        let state = self.lane.join(format!("state-{number}"));
         let mut command = Command::new("java");
         command
             .args(self.arguments("app"))
             .arg(&self.brokers)
-            .arg(state)
+            .arg(self.state_directory(number))
             .arg(self.protocol)
             .current_dir(root());
         command.stdin(Stdio::null()).stdout(output).stderr(errors).spawn().map_err(failed)
@@ -84,6 +87,12 @@ impl Instances<'_> {
     /// Kills one and starts it again.
     fn replace(&mut self, number: usize) -> Result<(), String> {
         end(&mut self.children[number]);
+        // The tasks of a killed instance are corrupted. If Kafka Streams finds that out during a classic rebalance, it loses
+        // the output of its other tasks, with any broker. It would delete their state anyway.
+        let state = self.program.state_directory(number);
+        if self.program.protocol == "classic" && state.exists() {
+            std::fs::remove_dir_all(&state).map_err(|error| format!("{}: {error}", state.display()))?;
+        }
         self.children[number] = self.program.instance(number)?;
         Ok(())
     }
