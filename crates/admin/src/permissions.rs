@@ -38,17 +38,25 @@ pub async fn acls_of<T: Transport>(
     resource: ResourceType,
     name: &str,
 ) -> Result<Option<Vec<Acl>>, AdminError> {
-    let filter = AclFilter {
-        resource: Some(resource),
-        name: Some(name.to_owned()),
-        matches: true,
-        ..AclFilter::default()
-    };
-    match admin.describe_acls(&filter).await {
-        Ok(acls) => Ok(Some(acls.iter().map(to_rule).collect())),
-        Err(error) if error.code() == ErrorCode::SecurityDisabled => Ok(None),
-        Err(error) => Err(error),
+    let mut all = Vec::new();
+    // The ACLs of a dead-letter topic's source apply to it, too.
+    let mut next = Some(name);
+    while let Some(name) = next {
+        let filter = AclFilter {
+            resource: Some(resource),
+            name: Some(name.to_owned()),
+            matches: true,
+            ..AclFilter::default()
+        };
+        let acls = match admin.describe_acls(&filter).await {
+            Err(error) if error.code() == ErrorCode::SecurityDisabled => return Ok(None),
+            described => described?,
+        };
+        let new: Vec<_> = acls.iter().map(to_rule).filter(|acl| !all.contains(acl)).collect();
+        all.extend(new);
+        next = cluster::dead_letters::source_of(name).filter(|_| resource == ResourceType::Topic);
     }
+    Ok(Some(all))
 }
 
 /// A client's ACL as the authorizer evaluates it.

@@ -340,6 +340,9 @@ impl TestNode {
     }
 
     pub(crate) fn delete(&mut self, name: &str) {
+        if cluster::is_internal(name) {
+            assert_eq!(self.latest(&lift_protection(name)).responses[0].error_code, 0);
+        }
         let topic = DeleteTopicState { name: Some(name.into()), ..Default::default() };
         let deleted = self.latest(&DeleteTopicsRequest { topics: vec![topic], ..Default::default() });
         assert_eq!(deleted.responses[0].error_code, 0);
@@ -358,4 +361,25 @@ impl TestNode {
         let topic = view.image.topic(cluster::OFFSETS_TOPIC).unwrap().id;
         view.replica(topic, index).unwrap().clone()
     }
+}
+
+/// The request that allows the deletion of a topic with Ottla's own state.
+pub(crate) fn lift_protection(
+    topic: &str,
+) -> wire::incremental_alter_configs::IncrementalAlterConfigsRequest {
+    use wire::incremental_alter_configs::{
+        AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
+    };
+    let configs = vec![AlterableConfig {
+        name: "ottla.state.protection.enable".into(),
+        value: Some("false".into()),
+        ..Default::default()
+    }];
+    let resources = vec![AlterConfigsResource {
+        resource_type: 2,
+        resource_name: topic.into(),
+        configs,
+        ..Default::default()
+    }];
+    IncrementalAlterConfigsRequest { resources, ..Default::default() }
 }

@@ -12,9 +12,11 @@ use bytes::Bytes;
 use clap::Args;
 use client::{
     Admin, Assignor, ConsumeError, Consumer, ConsumerEvent, ConsumerRecord, ConsumerSettings, GroupSettings,
-    Isolation, OffsetReset, Seek, TopicPartition,
+    Isolation, OffsetReset, OffsetSpec, Seek, TopicPartition,
 };
+use formats::schema_id;
 use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
 use std::io::{self, IsTerminal as _, Write};
 use std::time::Duration;
 
@@ -43,7 +45,7 @@ pub(crate) struct Consume {
     group: Option<String>,
     /// Make --group a share group (KIP-932): its members take records as from a queue, and each printed record is accepted.
     /// --exit waits until the group has no lag. Where the group starts, and its isolation level, are settings of the group.
-    #[arg(long, requires = "group", conflicts_with_all = ["offset", "assignor", "instance_id", "read_committed"])]
+    #[arg(long, requires = "group", conflicts_with_all = ["offset", "assignor", "instance_id", "read_committed", "read_uncommitted"])]
     share: bool,
     /// The partition assignment strategy: range, roundrobin, sticky, cooperative-sticky.
     #[arg(long, value_delimiter = ',', value_parser = assignor, default_value = "range,cooperative-sticky")]
@@ -58,9 +60,12 @@ pub(crate) struct Consume {
     /// timestamp.
     #[arg(short, long, default_value = "%v\\n", value_name = "FORMAT")]
     format: Format,
-    /// Skip records of open and aborted transactions (isolation.level=read_committed).
+    /// Skip aborted transactions and wait for open ones. This is the default, unless the client's settings have an isolation.level.
     #[arg(long)]
     read_committed: bool,
+    /// Also print the records of open and aborted transactions (isolation.level=read_uncommitted).
+    #[arg(long, conflicts_with = "read_committed")]
+    read_uncommitted: bool,
     /// Show values and keys that have a schema as JSON. The schemas come from the registry.
     #[arg(long)]
     schema: bool,
@@ -91,8 +96,9 @@ impl Consume {
         crate::client_settings::warn_of_unused(&file, &["isolation.level"]);
         let isolation = match file.get("isolation.level").map(|level| level.to_ascii_lowercase()).as_deref() {
             _ if self.read_committed => Isolation::ReadCommitted,
-            Some("read_committed") => Isolation::ReadCommitted,
-            Some("read_uncommitted") | None => Isolation::ReadUncommitted,
+            _ if self.read_uncommitted => Isolation::ReadUncommitted,
+            Some("read_committed") | None => Isolation::ReadCommitted,
+            Some("read_uncommitted") => Isolation::ReadUncommitted,
             Some(other) => {
                 return Err(Failure::usage(format!(
                     "isolation.level={other}: expected read_committed or read_uncommitted"
@@ -140,7 +146,10 @@ impl Consume {
         }
         let stops = (self.exit || self.to.is_some()).then_some(open);
         consumer.assign(&starts);
-        self.print_until(&consumer, stops).await
+        tokio::select! {
+            printed = self.print_until(&consumer, stops) => printed,
+            never = note_open_transaction(&admin, &consumer) => match never {},
+        }
     }
 
     /// Topics with their partitions, as far as they were asked for.
@@ -229,6 +238,40 @@ impl Consume {
     }
 }
 
+/// Explains a long wait for an open transaction, once. It never returns.
+async fn note_open_transaction(admin: &Admin, consumer: &Consumer) -> Infallible {
+    let positions = || {
+        BTreeMap::from_iter(
+            consumer.assignment().into_iter().filter_map(|it| Some((it.clone(), consumer.position(&it)?))),
+        )
+    };
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    let before = positions();
+    tokio::time::sleep(OPEN_TRANSACTION_PATIENCE).await;
+    let mut stalled = positions();
+    stalled.retain(|partition, position| before.get(partition) == Some(position));
+    for topic in BTreeSet::from_iter(stalled.keys().map(|it| &it.topic)) {
+        let both = tokio::try_join!(
+            admin.list_offsets(topic, None, OffsetSpec::Latest),
+            admin.last_stable_offsets(topic)
+        );
+        let (ends, stable) = both.unwrap_or_default();
+        for (end, stable) in ends.iter().zip(stable).filter(|(end, stable)| stable.offset < end.offset) {
+            let partition = TopicPartition { topic: topic.clone(), partition: end.partition };
+            if stalled.get(&partition).is_some_and(|position| stable.offset == Some(*position)) {
+                note(&format!(
+                    "{topic}-{} waits for an open transaction (`ottla txn list`); --read-uncommitted prints its records",
+                    end.partition
+                ));
+            }
+        }
+    }
+    std::future::pending().await
+}
+
+/// How long a partition may make no progress before the cause is looked up.
+const OPEN_TRANSACTION_PATIENCE: Duration = Duration::from_secs(10);
+
 /// Buffered standard output.
 pub(crate) type Out = io::BufWriter<io::StdoutLock<'static>>;
 
@@ -311,11 +354,11 @@ impl Decoder {
 /// An unreachable registry is an error, because another attempt can succeed.
 fn decode(record: &ConsumerRecord, decoder: &mut Decoder) -> Done<ConsumerRecord> {
     let mut decode = |part: &str, payload: Option<&Bytes>| {
-        let header = format!("__{part}_schema_id");
+        let name = if part == "key" { schema_id::KEY_HEADER } else { schema_id::VALUE_HEADER };
         let hash =
-            record.headers.iter().find(|own| own.key == header.as_bytes()).and_then(|own| own.value.clone());
+            schema_id::header(name, record.headers.iter().map(|own| (&*own.key, own.value.as_deref())));
         let Some(payload) = payload else { return Ok(None) };
-        match decoder.schemas.decode(payload, hash.as_deref()) {
+        match decoder.schemas.decode(payload, hash) {
             Ok(Some(text)) => Ok(Some(text.into())),
             Ok(None) => Ok(Some(payload.clone())),
             Err(failure) if failure.is_unhealthy() => Err(failure),

@@ -1,5 +1,6 @@
 //! `ottla group …`
 
+mod create;
 pub(crate) mod reset;
 mod share;
 
@@ -15,6 +16,8 @@ use std::ops::Range;
 /// `ottla group …`
 #[derive(Debug, Subcommand)]
 pub(crate) enum Group {
+    /// Create a group before its first member starts, so that it misses no record and has a lag.
+    Create(create::Create),
     /// List groups.
     List(List),
     /// Show members, committed offsets and lag of a group.
@@ -61,6 +64,7 @@ pub(crate) struct Delete {
 impl Group {
     pub(crate) fn run(self) -> Done {
         match self {
+            Self::Create(create) => block_on(create.run()),
             Self::List(list) => block_on(list.run()),
             Self::Describe(describe) => block_on(describe.run()),
             Self::Reset(reset) => block_on(reset.run()),

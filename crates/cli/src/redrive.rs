@@ -180,9 +180,14 @@ impl Redrive {
                 .describe_configs(&ConfigResource::Group(group.clone()), Some(&[DEAD_LETTER_TOPIC_KEY]))
                 .await?;
             let name = configs.into_iter().find_map(|config| config.value).filter(|name| !name.is_empty());
-            return name.ok_or_else(|| {
-                Failure::not_found(format!("the group {group} has no {DEAD_LETTER_TOPIC_KEY}"))
-            });
+            let name = name.unwrap_or_else(|| cluster::dead_letters::topic_of(&self.topic));
+            return match admin.describe_topics(&[&name]).await {
+                Err(error) if error.is_not_found() => Err(Failure::not_found(format!(
+                    "the group {group} has no dead letters of {}: the topic {name} does not exist",
+                    self.topic
+                ))),
+                described => Ok(described.map(|_| name.clone())?),
+            };
         }
         let from = format!("{PREFIX}{}", self.topic);
         match admin.describe_topics(&[&from]).await {

@@ -103,10 +103,16 @@ pub const SCHEMAS_TOPIC: &str = "_schemas";
 /// The topic of the audit log.
 pub const AUDIT_TOPIC: &str = "__ottla_audit";
 
+/// The topic of the `Idempotency-Key`s of HTTP ingest.
+pub const IDEMPOTENCY_KEYS_TOPIC: &str = "__ottla_idempotency_keys";
+
 /// True for the names of topics that belong to the platform.
 #[must_use]
 pub fn is_internal(name: &str) -> bool {
-    matches!(name, OFFSETS_TOPIC | TRANSACTIONS_TOPIC | AUDIT_TOPIC | SHARE_STATE_TOPIC)
+    matches!(
+        name,
+        OFFSETS_TOPIC | TRANSACTIONS_TOPIC | AUDIT_TOPIC | SHARE_STATE_TOPIC | IDEMPOTENCY_KEYS_TOPIC
+    )
 }
 
 /// The whole of the metadata.

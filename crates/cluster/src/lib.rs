@@ -6,6 +6,7 @@ extern crate alloc;
 
 pub mod acl;
 pub mod config;
+pub mod dead_letters;
 pub mod delegation;
 pub mod health;
 pub mod image;
@@ -18,7 +19,7 @@ pub mod traffic;
 
 pub use delegation::{DelegationToken, DelegationTokens};
 pub use image::{
-    AUDIT_TOPIC, DeletedTopic, Delta, FactorSource, Image, LEVEL_17, OFFSETS_TOPIC, SCHEMAS_TOPIC,
+    AUDIT_TOPIC, DeletedTopic, Delta, FactorSource, IDEMPOTENCY_KEYS_TOPIC, Image, LEVEL_17, OFFSETS_TOPIC, SCHEMAS_TOPIC,
     SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, Topic, is_internal,
 };
 pub use quota::{QuotaEntity, QuotaKey, QuotaLimit, Quotas};

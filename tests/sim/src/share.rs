@@ -17,6 +17,7 @@ use worker::Worker;
 
 pub(crate) const TOPIC: &str = "queue";
 const DEAD_LETTERS: &str = "dlq.queue";
+const DEFAULT_DEAD_LETTERS: &str = "__dlq.queue";
 const GROUP: &str = "workers";
 
 /// A request with its version.
@@ -77,7 +78,11 @@ impl QueueClient {
         let topic_id = route.topic_id();
         self.is_looking = route.is_lost() || topic_id.is_zero();
         if self.is_looking {
-            let name = if matches!(self.part, Part::Auditor(_)) { DEAD_LETTERS } else { TOPIC };
+            let name = match self.part {
+                Part::Auditor(_) if queue.names_dead_letter_topic => DEAD_LETTERS,
+                Part::Auditor(_) => DEFAULT_DEAD_LETTERS,
+                Part::Feeder(_) | Part::Worker(_) => TOPIC,
+            };
             let topics = Some(vec![MetadataRequestTopic { name: Some(name.into()), ..Default::default() }]);
             return frame(
                 correlation,

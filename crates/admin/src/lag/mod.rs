@@ -44,6 +44,13 @@ impl Position {
         (self.offset < self.log.start).then_some(self.offset..self.log.start)
     }
 
+    /// Whether exactly one offset is lost. A consumer that has processed a transaction commits the offset of its marker, which
+    /// cannot be distinguished from a record once it is deleted.
+    #[must_use]
+    pub const fn may_have_lost_only_a_marker(&self) -> bool {
+        self.offset == self.log.start - 1
+    }
+
     /// Whether the group would skip the next records that are appended.
     #[must_use]
     pub const fn is_beyond_end(&self) -> bool {
@@ -56,7 +63,7 @@ impl Position {
         if self.is_beyond_end() {
             return Some(format!("offset {} is beyond the log end offset {}", self.offset, self.log.end));
         }
-        let lost = self.lost()?;
+        let lost = self.lost().filter(|_| !self.may_have_lost_only_a_marker())?;
         Some(format!(
             "offsets {} to {} were deleted before the group processed them",
             lost.start,

@@ -54,12 +54,11 @@ impl Incident {
         let is_here = |it: &Oldest| it.from == at.offset && at.lost().is_some();
         self.oldest = oldest.copied().filter(is_here).or(self.oldest.filter(is_here));
         let lost = self.oldest.map_or(at.offset, |it| it.offset)..at.log.start;
-        if lost.is_empty() {
+        if lost.is_empty() || (self.oldest.is_none() && at.may_have_lost_only_a_marker()) {
             return 0;
         }
         self.lost = Some((lost.clone(), now));
-        // Consumers of transactions often stop before the last marker. Once it is deleted, it cannot be told from a record.
-        if self.oldest.is_none() && length(&lost) == 1 { 0 } else { length(&lost) }
+        length(&lost)
     }
 }
 
@@ -214,7 +213,25 @@ pub(super) fn of_queues(queues: &QueueCensus, acute: &mut Losses) -> Vec<Finding
         };
         Finding::warning(format!("The share group {} is held up in {}-{}: {why}", at.group, at.topic, at.partition), remedy)
     });
-    [limited(losses.collect()), limited(blocked.collect())].concat()
+    [limited(losses.collect()), limited(blocked.collect()), limited(of_dead_letters(queues))].concat()
+}
+
+/// Dead letters do not count as lag, so nothing else shows that their work is not done.
+fn of_dead_letters(queues: &QueueCensus) -> Vec<Finding> {
+    let mut counts: BTreeMap<(&str, &str), u64> = BTreeMap::new();
+    for (at, count) in &queues.dead_letters {
+        *counts.entry((&at.group, &at.topic)).or_default() += count;
+    }
+    let finding = |((group, topic), count)| {
+        Finding::warning(
+            format!("The share group {group} has moved {count} records of {topic} to its dead-letter topic"),
+            format!(
+                "`ottla redrive {topic} --group {}` sends them again, and lists them with --dry-run. This warning ends a day after the last one",
+                shell_word(group)
+            ),
+        )
+    };
+    counts.into_iter().map(finding).collect()
 }
 
 fn limited(mut findings: Vec<Finding>) -> Vec<Finding> {
@@ -270,6 +287,15 @@ mod tests {
             assert_eq!((incident.update(&at(7, 9..9), oldest, Instant::ZERO), &incident.lost), (0, &None));
         }
         assert_eq!(incident.update(&at(7, 10..10), None, Instant::ZERO), 1);
+    }
+
+    #[test]
+    fn one_deleted_offset_is_a_loss_only_if_it_was_seen_to_be_a_record() {
+        let mut incident = Incident::default();
+        assert_eq!((incident.update(&at(10, 11..11), None, Instant::ZERO), &incident.lost), (0, &None));
+        let record =
+            Oldest { from: 10, offset: 10, timestamp: Some(base::Timestamp(1)), read_at: Instant::ZERO };
+        assert_eq!(incident.update(&at(10, 11..11), Some(&record), Instant::ZERO), 1);
     }
 
     #[test]

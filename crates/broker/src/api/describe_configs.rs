@@ -190,6 +190,10 @@ fn describe_named(
         let (default, inherited) =
             match of_broker.map(|key| cx.view.with_layers(|layers| layers.describe_broker(key))) {
                 Some(described) => (described.value, described.source),
+                None if kind == ResourceKind::Group => {
+                    let default = config::group_default(key.name, set, cx.view.image.has_level_17());
+                    (default.map(ToOwned::to_owned), Source::Default)
+                }
                 None => (key.default.map(ToOwned::to_owned), Source::Default),
             };
         let source = if own.is_some() { own_source } else { inherited };

@@ -22,6 +22,8 @@ struct Creation {
     at: Instant,
     names: Vec<String>,
     asker: Option<Asker>,
+    /// Why the controller has refused it.
+    refusal: Option<String>,
 }
 
 /// The recent requests to the controller, by ticket.
@@ -46,14 +48,24 @@ impl Creations {
             return;
         }
         self.last += 1;
-        self.recent.insert(self.last, Creation { at: now, names, asker });
+        self.recent.insert(self.last, Creation { at: now, names, asker, refusal: None });
         let command = Command::CreateTopics { topics, validate_only: false };
         fx.send(MetadataMail::Command { from: Owner::Groups, ticket: self.last, command });
     }
 
+    /// Why a recent request for this topic was refused.
+    pub(super) fn refusal(&self, topic: &str) -> Option<String> {
+        self.recent.values().rev().filter(|it| it.names == [topic]).find_map(|it| it.refusal.clone())
+    }
+
     /// Logs why a topic was not created, and returns that for a streams group.
-    pub(super) fn replied(&self, ticket: u64, reply: &Reply, fx: &mut Effects) -> Option<(Asker, String)> {
-        let (Some(creation), Reply::Created(outcomes)) = (self.recent.get(&ticket), reply) else {
+    pub(super) fn replied(
+        &mut self,
+        ticket: u64,
+        reply: &Reply,
+        fx: &mut Effects,
+    ) -> Option<(Asker, String)> {
+        let (Some(creation), Reply::Created(outcomes)) = (self.recent.get_mut(&ticket), reply) else {
             return None;
         };
         let mut refused =
@@ -61,6 +73,7 @@ impl Creations {
         let (name, refusal) = refused.find(|(_, refusal)| refusal.code != ErrorCode::TopicAlreadyExists)?;
         let text = format!("the topic {name} cannot be created: {}", refusal.message);
         fx.log(Level::Warn, format!("A group waits, because {text}"));
+        creation.refusal = Some(text.clone());
         Some((creation.asker.clone()?, text))
     }
 }

@@ -3,7 +3,7 @@
 use crate::node::caller::Caller;
 use cluster::Image;
 use cluster::acl::Policy;
-use cluster::config::{NodeConfig, SqlJob};
+use cluster::config::{DEAD_LETTERS_ENABLE_KEY, NodeConfig, ResourceKind, SqlJob};
 use core::fmt::Debug;
 use std::sync::Arc;
 
@@ -35,12 +35,33 @@ pub struct StandardAuthorizer {
     pub policy: Policy,
 }
 
+impl StandardAuthorizer {
+    fn allows(&self, image: &Image, caller: &Caller, action: &Action<'_>) -> bool {
+        let (Action { operation, resource, name }, subject) = (*action, caller.subject());
+        // A user's topic that only has the name of a dead-letter topic is not opened to the readers of another one.
+        let namesake =
+            name.filter(|name| resource == ResourceType::Topic && is_namesake_of_dead_letters(image, name));
+        self.policy.allows(&image.acls, &subject, action)
+            && namesake.is_none_or(|name| {
+                self.policy.decide_by_name(&image.acls, &subject, (operation, resource, name)).is_allowed
+            })
+    }
+}
+
+fn is_namesake_of_dead_letters(image: &Image, topic: &str) -> bool {
+    let takes_dead_letters = || {
+        let settings = image.overrides(ResourceKind::Topic, topic);
+        settings.and_then(|set| set.get(DEAD_LETTERS_ENABLE_KEY)).is_some_and(|value| value == "true")
+    };
+    cluster::dead_letters::source_of(topic).is_some() && image.topic(topic).is_some() && !takes_dead_letters()
+}
+
 impl Authorizer for StandardAuthorizer {
     fn authorize(&self, image: &Image, caller: &Caller, actions: &[Action<'_>], allowed: &mut [bool]) {
         // A connection is a node's only after the principal was found to have the right of nodes. Nodes act on behalf of
         // clients, and name them then.
         for (action, allowed) in actions.iter().zip(allowed) {
-            let may = |caller: &Caller| self.policy.allows(&image.acls, &caller.subject(), action);
+            let may = |caller: &Caller| self.allows(image, caller, action);
             *allowed = (caller.node.is_some()
                 || caller.job().is_some_and(|job| is_granted(job, action))
                 || may(caller))
@@ -133,6 +154,48 @@ mod tests {
             assert_eq!(rights(&via(&peer, named)), [true, false]);
             assert_eq!(rights(&via(&node, &via(&peer, named))), [false, false]);
         }
+    }
+
+    #[test]
+    fn a_users_topic_with_the_name_of_a_dead_letter_topic_keeps_its_own_acls() {
+        use cluster::acl::{Acl, PatternType, Permission};
+        use cluster::{Delta, Record, Resource};
+        let (authorizer, mut image) = (chosen(&config(&[CLASS])), Image::new(Uuid([1; 16])));
+        let (operation, resource, name) = (Operation::Read, ResourceType::Topic, "__dlq.t");
+        let mut reads_after = |record| {
+            image.replay(&record, &mut Delta::default());
+            let (client, mut allowed) = (Caller::new([10, 0, 0, 1].into(), "SSL".into()), [false]);
+            authorizer.authorize(
+                &image,
+                &client,
+                &[Action { operation, resource, name: Some(name) }],
+                &mut allowed,
+            );
+            allowed[0]
+        };
+        let (pattern, permission) = (PatternType::Literal, Permission::Allow);
+        let acl = Acl {
+            resource,
+            name: "t".into(),
+            pattern,
+            principal: "User:*".into(),
+            host: "*".into(),
+            operation,
+            permission,
+        };
+        assert!(reads_after(Record::Acl { id: Uuid([2; 16]), acl: acl.into() }));
+        let id = base::TopicId(Uuid([3; 16]));
+        assert!(!reads_after(Record::Topic {
+            name: name.into(),
+            id,
+            implicit_factor: true,
+            restored_from: None
+        }));
+        assert!(reads_after(Record::Config {
+            resource: Resource { kind: ResourceKind::Topic, name: name.into() },
+            key: DEAD_LETTERS_ENABLE_KEY.into(),
+            value: Some("true".into()),
+        }));
     }
 
     #[test]

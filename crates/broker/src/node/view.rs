@@ -13,8 +13,8 @@ use auth::sasl::{Kerberos, Tokens};
 use auth::{Encryption, NodeSecret};
 use base::{BrokerId, LeaderEpoch, PartitionIndex, Span, TopicId, Uuid};
 use cluster::config::{
-    ConfigError, ConnectionLimits, DeliveryConfig, Layers, NodeConfig, Overrides, ResourceKind,
-    SEGMENT_BYTES_MIN,
+    ConfigError, ConnectionLimits, DEAD_LETTERS_ENABLE_KEY, DeliveryConfig, Layers, NodeConfig, Overrides,
+    ResourceKind, SEGMENT_BYTES_MIN,
 };
 use cluster::controller::{NewTopic, OTTLA_VERSION, TRANSACTION_VERSION};
 use cluster::{
@@ -26,6 +26,9 @@ use coordinator::transaction::TransactionVersion;
 use replica::Replica;
 use rpds::RedBlackTreeMapSync;
 use std::sync::Arc;
+
+/// By how much a dead letter may exceed the largest batch of its source: it has more headers, and is not compressed.
+const DEAD_LETTER_ROOM: u32 = 16 << 20;
 
 /// The part that does not change while the process runs.
 #[derive(Clone, Debug)]
@@ -202,7 +205,9 @@ impl View {
     /// How the records of a share group are delivered.
     pub(crate) fn delivery_config(&self, group: &str) -> DeliveryConfig {
         let group = self.image.overrides(ResourceKind::Group, group);
-        self.with_layers(|layers| DeliveryConfig::resolve(layers, group.map_or(&Overrides::new(), |set| set)))
+        let none = Overrides::new();
+        let group = group.map_or(&none, |set| set);
+        self.with_layers(|layers| DeliveryConfig::resolve(layers, group, self.image.has_level_17()))
     }
 
     /// The replica of a partition that this node leads, and its leader epoch.
@@ -275,6 +280,19 @@ impl View {
                 let configs = vec![
                     set("cleanup.policy", "delete".into()),
                     set("retention.ms", retention.as_millis().to_string()),
+                ];
+                (1, configs)
+            }
+            _ if let Some(source) = cluster::dead_letters::source_of(name) => {
+                let source = self.image.topic_config(source, self.node.config.node_id, &self.node.fixed);
+                let bytes_max =
+                    source.max_message_bytes.saturating_add(DEAD_LETTER_ROOM).min(i32::MAX.unsigned_abs());
+                let configs = vec![
+                    set("cleanup.policy", "delete".into()),
+                    set(DEAD_LETTERS_ENABLE_KEY, "true".into()),
+                    set("max.message.bytes", bytes_max.to_string()),
+                    set("retention.bytes", "-1".into()),
+                    set("retention.ms", "-1".into()),
                 ];
                 (1, configs)
             }

@@ -8,7 +8,8 @@ use crate::node::caller::Caller;
 use crate::node::view::View;
 use base::{PartitionIndex, TopicId, Uuid};
 use cluster::Topic;
-use cluster::config::ResourceKind;
+use cluster::config::{ResourceKind, SqlJob};
+use cluster::controller::is_protected_job_state;
 use coordinator::group::api::Admitted;
 use core::fmt;
 use replica::Replica;
@@ -179,6 +180,15 @@ impl<'a> Access<'a> {
             [Need { right: Right(_, ResourceType::Cluster), .. }] => self.cluster(),
             _ => Ok(()),
         }
+    }
+
+    /// Checks that a topic to be written does not hold the state of a job other than the caller.
+    pub(crate) fn check_job_state(&self, topic: &str) -> Result<(), ErrorCode> {
+        let is_own = || self.caller.job().is_some_and(|job| SqlJob::state_topic_name(job) == topic);
+        if is_protected_job_state(&self.view.image, topic) && !is_own() {
+            return Err(ErrorCode::InvalidTopicException);
+        }
+        Ok(())
     }
 
     /// Whether a peer may pass on requests to the schema registry, which it has authorized itself.

@@ -12,7 +12,7 @@ use crate::protocol::produce::{ADDS_PARTITIONS, Produce, accepted, failed, refus
 use crate::protocol::{Access, Malformed, decode, throttle_millis};
 use base::{Now, PartitionIndex, Span};
 use bytes::Bytes;
-use cluster::{AUDIT_TOPIC, Topic};
+use cluster::{AUDIT_TOPIC, IDEMPOTENCY_KEYS_TOPIC, Topic};
 use coordinator::Producer;
 use replica::{Acks, ProduceParams, Verification};
 use std::sync::Arc;
@@ -209,7 +209,9 @@ impl Execution<'_> {
         data: TopicProduceData,
         acks: Acks,
     ) -> TopicProduceResponse {
-        let topic = access.find_topic(&data.name, data.topic_id);
+        let topic = access
+            .find_topic(&data.name, data.topic_id)
+            .and_then(|topic| access.check_job_state(&topic.name).map(|()| topic));
         let parts = data.partition_data.into_iter().enumerate();
         let partition_responses = parts.map(|(nth, part)| match topic {
             Ok(topic) => self.partition(topic, (at, nth), part, acks),
@@ -283,8 +285,8 @@ impl Execution<'_> {
 }
 
 fn check_partition(topic: &Topic, index: i32, is_node: bool) -> Option<ErrorCode> {
-    // Only coordinators write to internal topics, and all nodes to the audit topic.
-    if topic.is_internal() && !(is_node && *topic.name == *AUDIT_TOPIC) {
+    // Only coordinators write to internal topics, and all nodes to those without a coordinator.
+    if topic.is_internal() && !(is_node && [AUDIT_TOPIC, IDEMPOTENCY_KEYS_TOPIC].contains(&&*topic.name)) {
         return Some(ErrorCode::InvalidTopicException);
     }
     topic.partition(PartitionIndex(index)).is_none().then_some(ErrorCode::UnknownTopicOrPartition)

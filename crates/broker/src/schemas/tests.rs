@@ -130,6 +130,7 @@ fn no_id_is_assigned_again_after_the_topic_is_deleted_and_reads_do_not_create_it
             assert_eq!(id(&response) as usize, round * 1_001 + 1);
         }
         leaders.insert(leader(&cluster));
+        cluster.call(1, 1, &crate::test_node::lift_protection(SCHEMAS_TOPIC));
         let topic_names = vec![SCHEMAS_TOPIC.into()];
         cluster.call(
             1,
@@ -190,6 +191,7 @@ fn what_another_registry_writes_is_read_before_the_next_answer() {
 fn a_topic_that_would_lose_schemas_is_not_written() {
     let mut cluster = cluster();
     call(&mut cluster, 1, Method::Post, "/subjects/a/versions", &schema(1));
+    cluster.call(1, 1, &crate::test_node::lift_protection(SCHEMAS_TOPIC));
     let change = wire::incremental_alter_configs::AlterableConfig {
         name: "cleanup.policy".into(),
         value: Some("delete".into()),

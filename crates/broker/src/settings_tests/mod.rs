@@ -15,6 +15,7 @@ mod health;
 mod logs;
 mod lost_markers;
 mod nodes;
+mod protection;
 mod replication;
 mod requests;
 mod schemas;

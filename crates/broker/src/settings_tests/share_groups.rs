@@ -23,6 +23,7 @@ use wire::share_group_describe::{DescribedGroup, ShareGroupDescribeRequest};
 use wire::share_group_heartbeat::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
 
 const LETTERS: &str = "errors.deadletterqueue.topic.name=dlq.t";
+const NO_BACKOFF: &str = "ottla.share.retry.backoff.ms=0";
 const CREATES: &str = "errors.deadletterqueue.auto.create.topics.enable=true";
 
 #[rustfmt::skip] // one row per setting
@@ -46,15 +47,17 @@ const CASES: &[Case] = &[
     case("group.share.max.share.sessions", "1", second_session_is_refused),
     case("share.auto.offset.reset", "earliest", |t| reads_old_records(t, 1)),
     case("share.auto.offset.reset", "by_duration:PT10M", |t| reads_old_records(t, 1) && !reads_old_records(t, 20)),
-    case("share.isolation.level", "read_committed", open_transaction_is_held_back),
-    case("share.delivery.count.limit group.share.delivery.count.limit", "2", |t| deliveries(Worker::holding(t, "", "")) == 2),
+    case("share.isolation.level", "read_uncommitted", |t| !open_transaction_is_held_back(t)),
+    case("share.delivery.count.limit group.share.delivery.count.limit", "2", |t| deliveries(Worker::holding(t, "", NO_BACKOFF)) == 2),
     case("share.partition.max.record.locks group.share.partition.max.record.locks", "100", locks_run_out),
-    case("share.record.lock.duration.ms group.share.record.lock.duration.ms", "2000", |t| Worker::holding(t, "", "").after(2_100) == 1),
+    case("share.record.lock.duration.ms group.share.record.lock.duration.ms", "2000", |t| Worker::holding(t, "", NO_BACKOFF).after(2_100) == 1),
     case("share.renew.acknowledge.enable", "false", |t| Worker::holding(t, "", "").fetch(Some(Renew)).acknowledge_error_code != 0),
     case("ottla.share.retry.backoff.ms", "2000", |t| backs_off(t, "", 0)),
     case("ottla.share.retry.backoff.max.ms", "2000", |t| backs_off(t, "ottla.share.retry.backoff.ms=2000", 1)),
     case("ottla.share.ordering", "key", second_record_of_a_key_waits),
     case("ottla.share.delivery.delay.ms", "5000", record_is_delayed),
+    case("ottla.share.dead.letters.enable", "false", |t| letters_in(&mut after_reject(t, "", ""), "__dlq.t").is_none()),
+    case("errors.deadletterqueue.copy.record.enable", "false", |t| !letters_in(&mut after_reject(t, "", ""), "__dlq.t").unwrap().contains("payload")),
     case("errors.deadletterqueue.topic.name", "dlq.t", |t| dead_letter(t, CREATES, "").is_some()),
     case("errors.deadletterqueue.auto.create.topics.enable", "true", |t| dead_letter(t, "", LETTERS).is_some()),
     case("errors.deadletterqueue.copy.record.enable", "true", |t| dead_letter(t, CREATES, LETTERS).unwrap().contains("payload")),
@@ -69,6 +72,53 @@ const CASES: &[Case] = &[
 #[test]
 fn each_setting_takes_effect() {
     check(CASES);
+}
+
+/// A worker without any setting that has the lock of one record.
+fn default_worker() -> Worker {
+    let mut site = Site::start(&["offsets.topic.num.partitions=1"]);
+    site.create("t", &[1], "");
+    let mut worker = Worker::new(site.with_coordinators(), "");
+    worker.write();
+    assert_eq!(worker.after(0), 1);
+    worker
+}
+
+#[test]
+fn by_default_the_deliveries_outlast_a_minute_and_end_in_a_dead_letter() {
+    let mut worker = default_worker();
+    let start = worker.site.now();
+    for _ in 1..5 {
+        worker.fetch(Some(Release));
+        assert!((0..100).any(|_| worker.after(500) == 1));
+    }
+    assert!(worker.site.now() - start > 70_000);
+    assert_eq!(worker.site.shape("__dlq.t"), None);
+    worker.fetch(Some(Release));
+    worker.site.run(500);
+    assert!(letters_in(&mut worker.site, "__dlq.t").unwrap().contains("payload"));
+}
+
+#[test]
+fn without_their_rules_a_queue_would_drop_records() {
+    for bug in [base::plant::Bug::H7, base::plant::Bug::H8] {
+        base::plant::assert_caught(bug, by_default_the_deliveries_outlast_a_minute_and_end_in_a_dead_letter);
+    }
+}
+
+#[test]
+fn dead_letters_wait_while_their_name_is_taken() {
+    for (taken, why) in [("__dlq.t", "needs errors.deadletterqueue.group.enable"), ("__dlq_t", "collides")] {
+        let mut worker = default_worker();
+        assert_eq!(worker.site.create(taken, &[1], ""), 0);
+        worker.fetch(Some(Reject));
+        worker.site.run(2_000);
+        assert!(worker.site.has_logged("dead letters wait") && worker.site.has_logged(why));
+        assert_eq!(letters_in(&mut worker.site, taken), None);
+        assert_eq!(worker.site.delete(taken), 0);
+        worker.site.run(3_000);
+        assert!(letters_in(&mut worker.site, "__dlq.t").unwrap().contains("payload"));
+    }
 }
 
 #[test]
@@ -375,13 +425,21 @@ fn record_is_delayed(trial: &Trial) -> bool {
 
 /// The batch in `dlq.t` after a reject, as text.
 fn dead_letter(trial: &Trial, file: &str, group: &str) -> Option<String> {
+    letters_in(&mut after_reject(trial, file, group), "dlq.t")
+}
+
+fn after_reject(trial: &Trial, file: &str, group: &str) -> Site {
     let mut worker = Worker::holding(trial, file, group);
     worker.fetch(Some(Reject));
     worker.site.run(500);
-    worker.site.shape("dlq.t")?;
+    worker.site
+}
+
+fn letters_in(site: &mut Site, topic: &str) -> Option<String> {
+    site.shape(topic)?;
     let partitions = vec![FetchPartition { partition_max_bytes: 10_000, ..Default::default() }];
-    let topics = vec![FetchTopic { topic: "dlq.t".into(), partitions, ..Default::default() }];
-    let response = worker.site.ask(12, &FetchRequest { topics, ..Default::default() });
+    let topics = vec![FetchTopic { topic: topic.into(), partitions, ..Default::default() }];
+    let response = site.ask(12, &FetchRequest { topics, ..Default::default() });
     let Some(wire::Records::Bytes(bytes)) = &response.responses[0].partitions[0].records else { return None };
     Some(String::from_utf8_lossy(bytes).into_owned()).filter(|text| text.contains("__dlq.errors.offset"))
 }

@@ -19,7 +19,7 @@ impl Consume {
         if starts_at_the_end(&admin, group, &self.topics).await {
             note(&format!(
                 "{group} has no position yet, and gets only new records. For a new group that gets all, first run: \
-                 ottla config set --group NAME {SHARE_RESET_KEY}=earliest"
+                 ottla group create NAME TOPIC --share --offset beginning"
             ));
         }
         let mut consumer = ShareConsumer::new(self.connect.settings()?, group, &names);

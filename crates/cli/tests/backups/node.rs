@@ -255,10 +255,16 @@ impl Node<'_> {
         );
     }
 
-    /// The body of a page of a node; the first one is 0.
-    pub(crate) fn get(&self, node: u16, path: &str) -> String {
+    /// The HTTP listener of a node; the first one is 0.
+    pub(crate) fn http_address(&self, node: u16) -> std::net::SocketAddr {
         let mut address: std::net::SocketAddr = self.http.parse().unwrap();
         address.set_port(address.port() + 100 * node);
+        address
+    }
+
+    /// The body of a page of a node.
+    pub(crate) fn get(&self, node: u16, path: &str) -> String {
+        let address = self.http_address(node);
         let mut socket = std::net::TcpStream::connect(address).unwrap();
         socket.write_all(format!("GET {path} HTTP/1.0\r\nHost: {address}\r\n\r\n").as_bytes()).unwrap();
         std::io::read_to_string(socket).unwrap().split_once("\r\n\r\n").unwrap().1.to_owned()

@@ -97,7 +97,7 @@ impl Node {
     pub(crate) fn holds(&self, topic: &str, offsets: std::ops::Range<i64>) {
         let wanted = offsets.map(|offset| format!("{offset},")).collect::<Vec<_>>().concat();
         eventually(
-            || self.run(&format!("consume {topic} -e -f %o,"), ""),
+            || self.run(&format!("consume {topic} -e --read-uncommitted -f %o,"), ""),
             |(is_read, output)| *is_read && *output == wanted,
         );
     }

@@ -116,7 +116,7 @@ fn a_failback_sets_large_records_aside_and_no_aborted_ones() {
     assert!(committed.contains("4,5,") && !committed.contains("6,"), "{committed}");
     east.ok(&format!("mirror link create west --from {}", west.address));
     east.ok("mirror failback --link west");
-    let (_, aside) = east.run("consume orders.diverged -e -f %h;", "");
+    let (_, aside) = east.run("consume orders.diverged -e --read-uncommitted -f %h;", "");
     assert_eq!(aside, "ottla.partition=0,ottla.offset=5;");
 }
 

@@ -91,7 +91,7 @@ impl Contents {
             lines.lines().map(|line| serde_json::from_str(line).unwrap()).collect::<Vec<_>>()
         };
         same(read("-e --read-committed"), self.list("records").cloned());
-        same(read("-e"), self.list("records").chain(self.list("aborted")).cloned());
+        same(read("-e --read-uncommitted"), self.list("records").chain(self.list("aborted")).cloned());
     }
 
     fn check_offsets(&self, node: &Node) {

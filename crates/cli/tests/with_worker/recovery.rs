@@ -129,6 +129,10 @@ fn a_job_continues_when_its_deleted_state_topic_is_restored() {
     let node = counting();
     node.say("job pause totals", "");
     node.becomes("totals", "paused", "");
+    let (exit, _, error) = crate::harness::run(&mut node.command(&["topic", "delete", "__sql.totals"]), "");
+    assert!(exit == 1 && error.contains("holds the state of the job totals"), "{error}");
+    assert_eq!(crate::harness::run(&mut node.command(&["produce", "__sql.totals", "-K", "="]), "a=b\n").0, 1);
+    node.say("config set --topic __sql.totals ottla.state.protection.enable=false", "");
     node.say("topic delete __sql.totals", "");
     node.becomes("totals", "failed", "ottla topic restore");
     assert_eq!(node.script(TOTALS, &["--rebuild"]).0, 1);

@@ -4,8 +4,10 @@ use super::patterns::Patterns;
 use super::roles::GROUP;
 use super::set::{AclSet, Rule, with};
 use super::{ANY_NAME, Acl, Action, Operation, PatternType, Permission, ResourceType};
+use crate::dead_letters;
 use alloc::string::String;
 use alloc::vec::Vec;
+use base::planted;
 use core::net::IpAddr;
 use wire::Str;
 
@@ -92,8 +94,33 @@ impl Policy {
     }
 
     /// Decides what a client may do with a resource. A rule that forbids it wins over all that allow it.
+    ///
+    /// The permission to read a [dead-letter topic](crate::dead_letters) is that of its source, unless a rule denies it. A rule
+    /// that allows it does not count, because a prefix or a wildcard would reveal the records of any topic (H9).
     #[must_use]
     pub fn decide<'a>(
+        &self,
+        acls: &'a AclSet,
+        subject: &Subject<'_>,
+        (operation, resource, name): (Operation, ResourceType, &str),
+    ) -> Verdict<'a> {
+        let own = self.decide_by_name(acls, subject, (operation, resource, name));
+        let is_denied = !own.is_allowed && matches!(own.reason, Reason::Acl(_));
+        let follows_source =
+            operation == Operation::Read || (operation == Operation::Describe && !own.is_allowed);
+        match dead_letters::source_of(name) {
+            Some(source)
+                if resource == ResourceType::Topic && follows_source && !is_denied && !planted!(H9) =>
+            {
+                self.decide(acls, subject, (operation, resource, source))
+            }
+            Some(_) | None => own,
+        }
+    }
+
+    /// Decides by the rules that match the name of the resource itself.
+    #[must_use]
+    pub fn decide_by_name<'a>(
         &self,
         acls: &'a AclSet,
         subject: &Subject<'_>,

@@ -242,3 +242,39 @@ fn the_index_selects_what_a_scan_selects() {
     }
     assert!(selected > 2_000, "{selected}");
 }
+
+fn dead_letters_follow_their_source() {
+    use PatternType::{Literal, Prefixed};
+    use Permission::{Allow, Deny};
+    let reads = |allows_unruled, rules: &[(Permission, PatternType, &str)], topic| {
+        let mut acls = AclSet::default();
+        for (id, &(permission, pattern, name)) in (0..).zip(rules) {
+            let (resource, operation) = (ResourceType::Topic, Operation::Read);
+            let (name, principal, host) = (name.into(), "User:alice".into(), "*".into());
+            acls.insert(
+                Uuid([id; 16]),
+                Acl { resource, name, pattern, principal, host, operation, permission }.into(),
+            );
+        }
+        let subject = Subject { kind: "User", name: "alice", host: [10, 0, 0, 1].into(), groups: &[] };
+        let policy = Policy { allows_unruled, ..Policy::default() };
+        policy.decide(&acls, &subject, (Operation::Read, ResourceType::Topic, topic)).is_allowed
+    };
+    for topic in ["__dlq.pay", "__dlq.__dlq.pay"] {
+        for rule in [(Allow, Literal, "pay"), (Allow, Prefixed, "p"), (Allow, Literal, "*")] {
+            assert!(reads(false, &[rule], topic));
+            assert!(!reads(false, &[rule, (Deny, Prefixed, "__dlq.")], topic));
+        }
+        for rule in [(Allow, Literal, topic), (Allow, Prefixed, "_"), (Allow, Literal, "mails")] {
+            assert!(!reads(false, &[rule], topic));
+        }
+        assert!(!reads(false, &[(Allow, Literal, "*"), (Deny, Literal, "pay")], topic));
+        assert!(reads(true, &[], topic) && !reads(true, &[(Deny, Literal, "pay")], topic));
+    }
+}
+
+#[test]
+fn only_readers_of_a_topic_may_read_its_dead_letters() {
+    dead_letters_follow_their_source();
+    base::plant::assert_caught(Bug::H9, dead_letters_follow_their_source);
+}

@@ -7,7 +7,7 @@ use super::membership::{limited, own, own_span};
 use crate::controller::check_topic_name;
 use alloc::format;
 use alloc::string::{String, ToString};
-use base::Span;
+use base::{Span, planted};
 
 /// The group key that names the dead-letter topic.
 pub const DEAD_LETTER_TOPIC_KEY: &str = "errors.deadletterqueue.topic.name";
@@ -16,6 +16,18 @@ pub const DEAD_LETTERS_ENABLE_KEY: &str = "errors.deadletterqueue.group.enable";
 pub(super) const DEAD_LETTER_PREFIX_KEY: &str = "errors.deadletterqueue.topic.name.prefix";
 /// The group key that says where a share group starts.
 pub const SHARE_RESET_KEY: &str = "share.auto.offset.reset";
+/// The group key by which a group opts out of dead letters.
+pub const DEAD_LETTERS_SWITCH_KEY: &str = "ottla.share.dead.letters.enable";
+const COPY_KEY: &str = "errors.deadletterqueue.copy.record.enable";
+const BACKOFF_KEY: &str = "ottla.share.retry.backoff.ms";
+const ISOLATION_KEY: &str = "share.isolation.level";
+/// The defaults until level 17 is finalized, because a partition's next leader may run release 0.2.0.
+const DEFAULTS_BEFORE_LEVEL_17: [(&str, &str); 4] = [
+    (BACKOFF_KEY, "0"),
+    (COPY_KEY, "false"),
+    (DEAD_LETTERS_SWITCH_KEY, "false"),
+    (ISOLATION_KEY, "read_uncommitted"),
+];
 /// Kafka's limit. With it, the state of a share partition fits into one record.
 const LOCKS_MAX: u64 = 10_000;
 
@@ -33,12 +45,19 @@ pub enum StartAt {
 /// The dead-letter queue of a share group (KIP-1191).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DeadLetterConfig {
-    /// The topic.
-    pub topic: String,
+    /// The topic that the group names. Without one, each source topic has [its own](crate::dead_letters).
+    pub named_topic: Option<NamedDeadLetterTopic>,
     /// Whether a dead letter has the key, the value and the headers of its record.
     pub copies_record: bool,
+}
+
+/// A dead-letter topic that a group names.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NamedDeadLetterTopic {
+    /// Its name.
+    pub name: String,
     /// Whether the topic is created if it does not exist.
-    pub creates_topic: bool,
+    pub is_created: bool,
     /// What the topic's name has to begin with.
     pub prefix: String,
 }
@@ -70,27 +89,51 @@ pub struct DeliveryConfig {
     pub dead_letters: Option<DeadLetterConfig>,
 }
 
+/// The value of a group key that neither the group nor a broker sets.
+#[must_use]
+pub fn group_default(key: &str, group: &Overrides, has_level_17: bool) -> Option<&'static str> {
+    // A topic that the group names has its own ACLs, so it gets the content of records only on request.
+    if key == COPY_KEY && named_topic(group).is_some() {
+        return Some("false");
+    }
+    let earlier = DEFAULTS_BEFORE_LEVEL_17.iter().find(|(name, _)| *name == key && !has_level_17);
+    earlier.map(|(_, value)| *value).or_else(|| super::group_keys().find(|known| known.name == key)?.default)
+}
+
+fn named_topic(group: &Overrides) -> Option<&str> {
+    group.get(DEAD_LETTER_TOPIC_KEY).map(|name| name.trim()).filter(|name| !name.is_empty())
+}
+
 impl DeliveryConfig {
     /// The settings of a group on a node.
     #[must_use]
-    pub fn resolve(layers: &Layers<'_>, group: &Overrides) -> Self {
+    pub fn resolve(layers: &Layers<'_>, group: &Overrides, has_level_17: bool) -> Self {
         let get = &Getter { layers };
         let count = |what: &str| {
             let node = |bound: &str| get.checked_count(&format!("group.share.{bound}{what}"));
             let set = own::<u64>(group, &format!("share.{what}"));
             set.map_or_else(|| node(""), |set| set.min(node("max.")).max(node("min.")))
         };
-        let is =
-            |key: &str, value: &str| group.get(key).is_some_and(|set| set.trim().eq_ignore_ascii_case(value));
+        let text = |key: &str| {
+            group.get(key).map(|set| set.trim()).or_else(|| group_default(key, group, has_level_17))
+        };
+        let is = |key: &str, value: &str| text(key).is_some_and(|set| set.eq_ignore_ascii_case(value));
         let lock = limited(get, "share", "record.lock.duration.ms");
-        let topic = group.get(DEAD_LETTER_TOPIC_KEY).map(|name| name.trim()).filter(|name| !name.is_empty());
-        let backoff = own_span(group, "ottla.share.retry.backoff.ms").unwrap_or(Span::ZERO);
+        let named_topic = named_topic(group).map(|name| NamedDeadLetterTopic {
+            name: name.to_string(),
+            is_created: get.flag("errors.deadletterqueue.auto.create.topics.enable"),
+            prefix: get.text(DEAD_LETTER_PREFIX_KEY).trim().to_string(),
+        });
+        let has_dead_letters = !planted!(H7)
+            && if has_level_17 { is(DEAD_LETTERS_SWITCH_KEY, "true") } else { named_topic.is_some() };
+        let backoff = text(BACKOFF_KEY).and_then(|millis| millis.parse().ok()).filter(|_| !planted!(H8));
+        let backoff = backoff.map_or(Span::ZERO, Span::from_wire_millis);
         Self {
             start_at: group
                 .get(SHARE_RESET_KEY)
                 .and_then(|text| StartAt::parse(text))
                 .unwrap_or(StartAt::Latest),
-            reads_committed: is("share.isolation.level", "read_committed"),
+            reads_committed: is(ISOLATION_KEY, "read_committed"),
             lock_duration: lock.with(own_span(group, "share.record.lock.duration.ms")).span,
             allows_renewal: !is("share.renew.acknowledge.enable", "false"),
             locks_max: count("partition.max.record.locks").clamp(1, LOCKS_MAX),
@@ -101,12 +144,8 @@ impl DeliveryConfig {
                 .max(backoff),
             is_ordered_by_key: is("ottla.share.ordering", "key"),
             delay: own_span(group, "ottla.share.delivery.delay.ms").unwrap_or(Span::ZERO),
-            dead_letters: topic.map(|topic| DeadLetterConfig {
-                topic: topic.to_string(),
-                copies_record: is("errors.deadletterqueue.copy.record.enable", "true"),
-                creates_topic: get.flag("errors.deadletterqueue.auto.create.topics.enable"),
-                prefix: get.text(DEAD_LETTER_PREFIX_KEY).trim().to_string(),
-            }),
+            dead_letters: has_dead_letters
+                .then(|| DeadLetterConfig { named_topic, copies_record: is(COPY_KEY, "true") }),
         }
     }
 
@@ -166,6 +205,28 @@ fn iso_duration(text: &str) -> Option<Span> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn resolve(settings: &[(&str, &str)], has_level_17: bool) -> DeliveryConfig {
+        let none = Overrides::new();
+        let group = settings.iter().map(|(key, value)| ((*key).into(), (*value).into())).collect();
+        DeliveryConfig::resolve(&Layers { broker: &none, cluster: &none, fixed: &none }, &group, has_level_17)
+    }
+
+    #[test]
+    fn the_safe_defaults_begin_at_level_17() {
+        let [old, new] = [false, true].map(|has_level_17| resolve(&[], has_level_17));
+        assert_eq!((old.backoff, old.reads_committed, old.dead_letters), (Span::ZERO, false, None));
+        assert_eq!((new.backoff, new.reads_committed), (Span::from_secs(5), true));
+        assert_eq!(new.dead_letters, Some(DeadLetterConfig { named_topic: None, copies_record: true }));
+    }
+
+    #[test]
+    fn a_named_dead_letter_topic_gets_no_copies_by_default() {
+        for has_level_17 in [false, true] {
+            let config = resolve(&[(DEAD_LETTER_TOPIC_KEY, "dlq.t")], has_level_17).dead_letters.unwrap();
+            assert!(config.named_topic.is_some() && !config.copies_record);
+        }
+    }
 
     #[test]
     fn durations_are_read_as_java_reads_them() {

@@ -20,6 +20,7 @@ mod membership;
 mod mirror;
 mod node;
 mod own_keys;
+mod protection;
 mod registered;
 mod restore;
 mod review;
@@ -38,8 +39,8 @@ pub(crate) use cordon::check_cordon;
 pub use cordon::{CORDON_KEY, cordon_covers_all, is_same_dir};
 pub use cut::Cut;
 pub use delivery::{
-    DEAD_LETTER_TOPIC_KEY, DEAD_LETTERS_ENABLE_KEY, DeadLetterConfig, DeliveryConfig, SHARE_RESET_KEY,
-    StartAt,
+    DEAD_LETTER_TOPIC_KEY, DEAD_LETTERS_ENABLE_KEY, DEAD_LETTERS_SWITCH_KEY, DeadLetterConfig,
+    DeliveryConfig, NamedDeadLetterTopic, SHARE_RESET_KEY, StartAt, group_default,
 };
 pub use demotion::{Cause, DEGRADED_KEY, DEMOTED_KEY, Demotion, allows_auto_demotion};
 pub(crate) use group::check_group_setting;
@@ -71,6 +72,7 @@ pub use node::{
     is_wildcard, jaas_settings,
 };
 pub use own_keys::{CLUSTER_ID_KEY, KAFKA_ENVIRONMENT_KEY, PRODUCER_ID_FLOOR_KEY};
+pub(crate) use protection::{PROTECTION_KEY, is_protection_off, stops_compaction};
 pub use registered::RegisteredSettings;
 pub(crate) use registered::{affects_elections, is_unclean_election_vetoed, sets_durability};
 pub use restore::{
@@ -137,6 +139,11 @@ pub fn producer_ids_max(layers: &Layers<'_>) -> usize {
 pub const OWN_DEFAULTS: &[(&str, &str, &str)] = &[
     ("controller.listener.names", "none", "A node starts without a config file."),
     ("default.replication.factor", "1", "A topic survives the loss of a disk."),
+    (
+        "errors.deadletterqueue.copy.record.enable",
+        "false",
+        "A share group's dead letters outlast the retention of their source.",
+    ),
     ("group.share.max.record.lock.duration.ms", "60000", "A group can allow long work without renewals."),
     (
         "group.share.min.record.lock.duration.ms",
@@ -151,8 +158,16 @@ pub const OWN_DEFAULTS: &[(&str, &str, &str)] = &[
         "One host cannot use up all connections; loopback is not counted.",
     ),
     ("node.id", "none", "A node starts without a config file."),
+    ("ottla.share.dead.letters.enable", "false", "A share group drops no record."),
+    ("ottla.share.retry.backoff.ms", "0", "The deliveries of a record outlast an outage of a minute."),
+    (
+        "ottla.state.protection.enable",
+        "false",
+        "One command cannot destroy schemas, offsets or a job's state.",
+    ),
     ("process.roles", "none", "A node starts without a config file."),
     ("queued.max.request.bytes", "-1", "Bounds the memory for requests."),
+    ("share.isolation.level", "read_uncommitted", "A share group does not deliver aborted records."),
 ];
 
 /// What kind of thing a config belongs to; the numbers are those of the wire.
@@ -207,7 +222,11 @@ impl ResourceKind {
 
 /// Every topic key, our own last.
 pub fn topic_keys() -> impl Iterator<Item = &'static ConfigKey> {
-    topic_keys::TOPIC_KEYS.iter().chain(schemas::KEYS).chain(mirror::TOPIC_KEYS)
+    topic_keys::TOPIC_KEYS.iter().chain(own_topic_keys())
+}
+
+fn own_topic_keys() -> impl Iterator<Item = &'static ConfigKey> {
+    schemas::KEYS.iter().chain(mirror::TOPIC_KEYS).chain(protection::KEYS)
 }
 
 /// Every broker key, our own last.
@@ -224,7 +243,7 @@ pub fn broker_keys() -> impl Iterator<Item = &'static ConfigKey> {
 /// True for a key that is not described where nobody has set it.
 #[must_use]
 pub fn is_hidden_unset(key: &ConfigKey) -> bool {
-    hidden_keys().chain(schemas::KEYS).chain(mirror::TOPIC_KEYS).any(|hidden| hidden.name == key.name)
+    hidden_keys().chain(own_topic_keys()).any(|hidden| hidden.name == key.name)
 }
 
 fn hidden_keys() -> impl Iterator<Item = &'static ConfigKey> {

@@ -1,7 +1,7 @@
 //! Generates `docs/reference/config.md` from `reference.md` and the config table.
 
 use super::ineffective::{CONTROLLER_KEYS, INSTEAD};
-use super::{ConfigKey, Effect, OWN_DEFAULTS, Update, broker_key, broker_keys, group_keys, topic_keys};
+use super::{ConfigKey, Effect, OWN_DEFAULTS, Update, broker_keys, group_keys, topic_keys};
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -9,7 +9,12 @@ use alloc::vec::Vec;
 fn reference() -> String {
     let instead = INSTEAD.iter().map(|(keys, instead)| format!("| `{}` | {instead} |", keys.join("`, `")));
     let defaults = OWN_DEFAULTS.iter().map(|(name, theirs, why)| {
-        let ours = broker_key(name).and_then(|key| key.default).unwrap_or("none");
+        let ours = broker_keys()
+            .chain(topic_keys())
+            .chain(group_keys())
+            .find(|key| key.name == *name)
+            .and_then(|key| key.default)
+            .unwrap_or("none");
         format!("| `{name}` | `{ours}` | `{theirs}` | {why} |")
     });
     include_str!("reference.md")

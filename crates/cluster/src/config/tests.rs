@@ -181,7 +181,8 @@ fn a_throttle_is_the_brokers_own_else_that_of_all() {
 #[test]
 fn a_default_that_is_said_to_differ_does() {
     for (name, theirs, _) in OWN_DEFAULTS {
-        assert_ne!(broker_key(name).unwrap().default.unwrap_or("none"), *theirs, "{name}");
+        let key = broker_keys().chain(topic_keys()).chain(group_keys()).find(|key| key.name == *name);
+        assert_ne!(key.unwrap().default.unwrap_or("none"), *theirs, "{name}");
     }
 }
 

@@ -2,13 +2,13 @@
 
 use super::brokers::check_level;
 use super::settings::Settings;
-use super::{Outcome, Refusal, Reply, VolatileState, client_metrics, cuts, tiers};
+use super::{Outcome, Refusal, Reply, VolatileState, client_metrics, cuts, protection, tiers};
 use crate::acl;
 use crate::config::{
     self, CORDON_KEY, ConfigError, Kind, MIRROR_CUTS_KEY, Overrides, ROLE_DESCRIPTION, ROLE_MEMBER,
     ResourceKind, Update, items,
 };
-use crate::image::Image;
+use crate::image::{Image, LEVEL_17};
 use crate::record::{Record, Resource};
 use alloc::collections::BTreeSet;
 use alloc::format;
@@ -98,6 +98,15 @@ pub(super) fn alter_one(image: &Image, soft: &VolatileState, subject: &Subject) 
         }
     }
     check_together(&subject.resource, &after)?;
+    if [config::DEAD_LETTERS_SWITCH_KEY, config::PROTECTION_KEY]
+        .iter()
+        .any(|key| after.contains_key(*key) && !before.contains_key(*key))
+    {
+        check_level(image, LEVEL_17, "Default dead-letter topics and the protection of topics")?;
+    }
+    if *kind == ResourceKind::Topic {
+        protection::check_settings(image, name, before, &after)?;
+    }
     check_cordon(image, &subject.resource, (before, &after))?;
     super::mirrors::settle(image, subject, before, &mut after)?;
     let epochs = cuts::begin_epochs(image, &subject.resource, (before, &after))?;

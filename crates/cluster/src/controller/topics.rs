@@ -2,7 +2,7 @@
 
 use super::names::{can_collide, check_topic_name, collide};
 use super::settings::Settings;
-use super::{Outcome, PARTITIONS_PER_REQUEST_MAX, Refusal, Reply, VolatileState, configs, tiers};
+use super::{Outcome, PARTITIONS_PER_REQUEST_MAX, Refusal, Reply, VolatileState, configs, protection, tiers};
 use crate::health::Demotions;
 use crate::image::{FactorSource, Image, Topic};
 use crate::load::Loads;
@@ -392,7 +392,9 @@ fn delete_one(image: &Image, soft: &VolatileState, topic: &TopicRef) -> Outcome<
         TopicRef::Name(name) => image.topic(name).ok_or(ErrorCode::UnknownTopicOrPartition),
         TopicRef::Id(id) => image.topic_by_id(*id).ok_or(ErrorCode::UnknownTopicId),
     };
-    found.map(|topic| (topic.name.to_string(), topic.id)).map_err(|code| Refusal::new(code, code.message()))
+    let topic = found.map_err(|code| Refusal::new(code, code.message()))?;
+    protection::check(image, &topic.name, "Deleting it")?;
+    Ok((topic.name.to_string(), topic.id))
 }
 
 pub(super) fn grow(
@@ -426,6 +428,7 @@ fn grow_one(image: &Image, placement: &mut Placement<'_>, wanted: &GrowTopic) ->
     let topic = image.topic(&wanted.name).ok_or_else(unknown)?;
     let current = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
     let added = check_growth(topic, current, wanted.total)?;
+    protection::check(image, &topic.name, "Adding partitions")?;
     let width = topic.partitions.first().map_or(1, |partition| partition.replicas.len());
     let replicas = match &wanted.assignments {
         None => {

@@ -6,8 +6,8 @@
 use super::brokers::check_level;
 use super::topics::{check_assignment, check_new_name};
 use super::{CreatedTopic, Outcome, PARTITIONS_PER_REQUEST_MAX, Refusal, VolatileState, configs, tiers};
-use crate::config::{EPOCH_MARGIN, MIRROR_CUTS_KEY, STORAGE_LEVEL};
 use crate::image::{FactorSource, Image, Topic};
+use crate::config::{EPOCH_MARGIN, MIRROR_CUTS_KEY, PROTECTION_KEY, STORAGE_LEVEL};
 use crate::partition::PartitionState;
 use crate::record::Record;
 use alloc::format;
@@ -72,8 +72,8 @@ pub(super) fn restore(
         let message = format!("A restored topic has 1 to {PARTITIONS_PER_REQUEST_MAX} partitions.");
         return Err(Refusal::new(ErrorCode::InvalidPartitions, message));
     };
-    // The logs of in-sync replicas are cut already.
-    topic.configs.retain(|(key, _)| key != MIRROR_CUTS_KEY);
+    // The logs of in-sync replicas are cut already, and the protection was only off for the deletion.
+    topic.configs.retain(|(key, _)| key != MIRROR_CUTS_KEY && key != PROTECTION_KEY);
     let settings = configs::for_new_topic(&topic.name, &topic.configs)?;
     let states = topic.partitions.iter().map(|partition| state_of(image, partition));
     let mut states = states.collect::<Outcome<Vec<_>>>()?;

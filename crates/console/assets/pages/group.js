@@ -222,13 +222,21 @@ const Members = ({ members }) =>
 /** @typedef {{name: string, topics: string[], configs: Config[] | null}} ShareGroup */
 
 const DEAD_LETTER_TOPIC = 'errors.deadletterqueue.topic.name';
+const DEAD_LETTERS_SWITCH = 'ottla.share.dead.letters.enable';
 
 /** @param {{group: ShareGroup}} props */
 function DeadLetters({ group }) {
-  const topic = group.configs.find((config) => config.name === DEAD_LETTER_TOPIC)?.value;
-  if (!topic)
-    return html`<p>The group drops rejected records and those at the delivery limit. To keep them, set <code>${DEAD_LETTER_TOPIC}</code>.</p>`;
-  return html`<p>Rejected records and those at the delivery limit go to <a class="accent" href=${to(['topics', topic, 'messages'])}>${topic}</a>.</p>
+  /** @param {string} name */
+  const setting = (name) => group.configs.find((config) => config.name === name);
+  const [named, enabled] = [setting(DEAD_LETTER_TOPIC)?.value, setting(DEAD_LETTERS_SWITCH)];
+  const isOff = enabled?.value !== 'true';
+  const hasOptedOut = isOff && enabled?.source === 'group';
+  // Until the upgrade is finalized, the default is off, and only a named topic gets dead letters.
+  if (hasOptedOut || (isOff && !named))
+    return html`<p>The group drops rejected records and those at the delivery limit. To keep them, set <code>${hasOptedOut ? `${DEAD_LETTERS_SWITCH}=true` : DEAD_LETTER_TOPIC}</code>.</p>`;
+  const topics = named ? [named] : group.topics.map((source) => `__dlq.${source}`);
+  const links = topics.map((topic, at) => html`${at > 0 ? ', ' : ''}<a class="accent" href=${to(['topics', topic, 'messages'])}>${topic}</a>`);
+  return html`<p>Rejected records and those at the delivery limit go to ${links.length > 0 ? links : 'a dead-letter topic'}.${named ? '' : ' The broker creates a topic for its first dead letter.'}</p>
     ${group.topics.map((source) => html`<${Command} text=${`ottla redrive ${shell(source)} --group ${shell(group.name)} --dry-run`} small />`)}`;
 }
 

@@ -102,7 +102,8 @@ fn a_compacted_log_gives_the_same_state() {
 fn partition(settings: &[(&str, &str)]) -> SharePartition {
     let none = Overrides::new();
     let group = settings.iter().map(|(key, value)| ((*key).into(), (*value).into())).collect();
-    let config = DeliveryConfig::resolve(&Layers { broker: &none, cluster: &none, fixed: &none }, &group);
+    let config =
+        DeliveryConfig::resolve(&Layers { broker: &none, cluster: &none, fixed: &none }, &group, false);
     SharePartition::new(config, &Deliveries::starting_at(0), Instant::ZERO, Rng::new(1))
 }
 

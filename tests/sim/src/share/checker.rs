@@ -61,6 +61,8 @@ pub(crate) struct Queue {
     pub(super) limit: i16,
     pub(super) backoff: Span,
     pub(super) is_ordered: bool,
+    /// Otherwise the broker creates the dead-letter topic.
+    pub(crate) names_dead_letter_topic: bool,
     /// No more records are produced, and workers accept all.
     pub(crate) is_draining: bool,
     /// Of the request or response at hand.

@@ -132,7 +132,8 @@ impl Feeder {
                     .error_code
                     == 0
                 {
-                    self.step = Step::Create(DEAD_LETTERS);
+                    self.step =
+                        Step::Create(if queue.names_dead_letter_topic { DEAD_LETTERS } else { TOPIC });
                 }
             }
             Step::Create(name) => {
@@ -179,7 +180,10 @@ impl Feeder {
 fn configure(queue: &Queue) -> IncrementalAlterConfigsRequest {
     let settings = [
         ("share.auto.offset.reset", "earliest".to_owned()),
-        ("errors.deadletterqueue.topic.name", DEAD_LETTERS.to_owned()),
+        (
+            "errors.deadletterqueue.topic.name",
+            if queue.names_dead_letter_topic { DEAD_LETTERS } else { "" }.to_owned(),
+        ),
         ("share.record.lock.duration.ms", queue.lock.as_millis().to_string()),
         ("share.delivery.count.limit", queue.limit.to_string()),
         ("ottla.share.retry.backoff.ms", queue.backoff.as_millis().to_string()),

@@ -10,6 +10,8 @@ impl World {
     pub(super) fn add_share_group(&mut self) {
         let mut rng = Rng::new(self.options.seed).fork(10);
         self.history.queue = Queue::draw(&mut rng);
+        // In a cluster, the dead letters need as many replicas as the faults of this run assume.
+        self.history.queue.names_dead_letter_topic = self.nodes.len() > 1;
         let first = self.clients.keys().next_back().copied().unwrap_or(0) + 1;
         let workers = (first + 2..first + rng.between(5, 8)).map(QueueClient::worker);
         let all =

@@ -31,6 +31,7 @@ const NAMED: &[(&str, &str, &str)] = &[
     ("ottla.sql.allowed.targets", "crates/cli/tests/with_worker/connectors.rs", "a_connector_reaches_only_allowed_targets_and_keeps_its_secrets"),
     ("ottla.sql.memory.bytes ottla.sql.query.timeout.ms", "crates/cli/tests/with_worker/http.rs", "a_posted_script_is_limited_in_time_and_memory"),
     ("ottla.sql.state.bytes.max ottla.sql.workers.max", "crates/cli/tests/with_worker/jobs.rs", "jobs_are_limited_in_number_and_state"),
+    ("ottla.state.protection.enable", "crates/broker/src/settings_tests/protection.rs", "own_state_is_destroyed_only_on_purpose"),
     ("ottla.metadata.snapshot.entries", "crates/broker/src/metadata/tests.rs", "a_member_that_is_far_behind_takes_over_a_snapshot"),
     ("ottla.mirror.adopting ottla.mirror.origins", "crates/cli/tests/mirrors/with_deadlines.rs", "links_with_prefixes_do_not_loop_and_empty_topics_become_mirrors"),
     ("ottla.mirror.fence", "crates/cluster/src/controller/mirrors.rs", "a_delayed_request_does_not_resume_a_source_topic"),

@@ -14,7 +14,7 @@ const LOSSES_MAX: usize = 10_000;
 /// The clocks of producers may be ahead by this much without a finding.
 const SKEW_MAX: Span = Span::from_secs(10);
 
-/// Recent losses, with the time of the last one. They outlast their share partitions.
+/// Recent losses or dead letters, with the time of the last one. They outlast their share partitions.
 #[derive(Debug, Default)]
 pub(super) struct Losses(BTreeMap<ShareKey, (Loss, Instant)>);
 
@@ -32,7 +32,9 @@ impl Losses {
 
 impl Queues {
     pub(in crate::groups) fn census(&mut self, view: &View, now: Now) -> QueueCensus {
-        self.losses.0.retain(|_, (_, at)| now.mono.since(*at) < LOSS_REPORTED_FOR);
+        for recent in [&mut self.losses, &mut self.dead_letters] {
+            recent.0.retain(|_, (_, at)| now.mono.since(*at) < LOSS_REPORTED_FOR);
+        }
         let name = |key: &ShareKey| {
             let topic = view.image.topic_by_id(key.topic)?.name.to_string();
             Some(QueueName { group: key.group.to_string(), topic, partition: key.partition.0 })
@@ -53,6 +55,12 @@ impl Queues {
                 .map(|(key, _)| key.clone())
                 .collect(),
             losses: losses.collect(),
+            dead_letters: self
+                .dead_letters
+                .0
+                .iter()
+                .filter_map(|(key, (it, _))| Some((name(key)?, it.count)))
+                .collect(),
             blocked: blocked.collect(),
         }
     }

@@ -11,7 +11,9 @@ use super::sessions::Part;
 use super::{Context, Queues};
 use crate::node::effects::Level;
 use base::{Instant, PartitionIndex, Span};
-use cluster::config::{DEAD_LETTERS_ENABLE_KEY, DeadLetterConfig, MIRROR_LINK_KEY, ResourceKind};
+use cluster::config::{
+    DEAD_LETTERS_ENABLE_KEY, DeadLetterConfig, MIRROR_LINK_KEY, NamedDeadLetterTopic, ResourceKind,
+};
 use cluster::controller::SHARE_VERSION;
 use coordinator::share::Cause;
 use wire::ErrorCode;
@@ -19,6 +21,8 @@ use wire::record::{BatchBuilder, BatchMeta, HEADERS_MAX, Record, RecordFields, R
 
 /// The most letters in a batch.
 const LETTERS_MAX: usize = 500;
+/// A batch of this size gets no further letter.
+const BATCH_BYTES_FULL: usize = 1 << 20;
 const RETRY_AFTER: Span = Span::from_secs(1);
 /// The pause while the topic is being created.
 const CREATION_PAUSE: Span = Span::from_millis(50);
@@ -47,7 +51,7 @@ impl Queues {
             led.letters.problem = None;
             return;
         };
-        match destination(&config, (led.key.topic, led.key.partition), cx) {
+        match destination(&config, led, cx) {
             Ok(None) => led.letters.retries_at = Some(cx.now.mono + CREATION_PAUSE),
             Ok(Some((part, bytes_max))) => {
                 match led.letters_for(number, &doomed, (config.copies_record, bytes_max), cx) {
@@ -75,7 +79,10 @@ impl Queues {
         match (outcome, &mut led.queue) {
             (Ok(()), Some(queue)) => {
                 led.letters.problem = None;
-                written.into_iter().for_each(|offset| queue.archived(offset));
+                for offset in written {
+                    queue.archived(offset);
+                    self.dead_letters.add(&led.key, &(offset..offset + 1), cx.now.mono);
+                }
             }
             (Ok(()), None) => {}
             (Err(code), _) => led.postpone_letters(format!("the dead-letter topic returns {code}"), cx),
@@ -87,29 +94,27 @@ impl Queues {
 /// The partition for the letters, and its largest batch; `None` while its topic is being created.
 fn destination(
     config: &DeadLetterConfig,
-    (source, from): Part,
+    led: &Led,
     cx: &mut Context<'_>,
 ) -> Result<Option<(Part, usize)>, String> {
-    let (view, name) = (cx.view, &config.topic);
-    if view.image.feature_level(SHARE_VERSION) < 2 {
-        return Err("the cluster needs share.version=2: run `ottla cluster upgrade --finalize`".to_owned());
-    }
-    if !name.starts_with(&config.prefix) || name.starts_with("__") {
-        return Err(format!(
-            "the name {name} does not begin with {} (errors.deadletterqueue.topic.name.prefix)",
-            config.prefix
-        ));
-    }
+    let (view, source, from) = (cx.view, led.key.topic, led.key.partition);
+    let name = &match &config.named_topic {
+        Some(named) => check_named(named, cx).map(|()| named.name.clone())?,
+        None => cluster::dead_letters::topic_of(&led.replica.name),
+    };
     let Some(topic) = view.image.topic(name) else {
-        if !config.creates_topic {
+        if config.named_topic.as_ref().is_some_and(|named| !named.is_created) {
             return Err(format!(
                 "the topic {name} does not exist: create it with {DEAD_LETTERS_ENABLE_KEY}=true"
             ));
         }
         let mut topic = view.auto_created(name);
-        topic.configs.push((DEAD_LETTERS_ENABLE_KEY.to_owned(), Some("true".to_owned())));
+        if config.named_topic.is_some() {
+            topic.configs.push((DEAD_LETTERS_ENABLE_KEY.to_owned(), Some("true".to_owned())));
+        }
+        let refusal = cx.creations.refusal(name);
         cx.creations.request(vec![topic], None, cx.now.mono, cx.fx);
-        return Ok(None);
+        return refusal.map_or(Ok(None), Err);
     };
     if topic.id == source {
         return Err(format!("the topic {name} would be its own dead-letter topic: name another one"));
@@ -124,7 +129,23 @@ fn destination(
         return Err(format!("the topic {name} is compacted or a mirror topic: name another one"));
     }
     let index = from.0 % i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX).max(1);
-    Ok(Some(((topic.id, PartitionIndex(index)), settings.max_message_bytes as usize)))
+    let bytes_max = settings.max_message_bytes.min(settings.segment_bytes);
+    Ok(Some(((topic.id, PartitionIndex(index)), bytes_max as usize)))
+}
+
+fn check_named(
+    NamedDeadLetterTopic { name, prefix, .. }: &NamedDeadLetterTopic,
+    cx: &Context<'_>,
+) -> Result<(), String> {
+    if cx.view.image.feature_level(SHARE_VERSION) < 2 {
+        return Err("the cluster needs share.version=2: run `ottla cluster upgrade --finalize`".to_owned());
+    }
+    if !name.starts_with(prefix) || name.starts_with("__") {
+        return Err(format!(
+            "the name {name} does not begin with {prefix} (errors.deadletterqueue.topic.name.prefix)"
+        ));
+    }
+    Ok(())
 }
 
 impl Led {
@@ -240,6 +261,7 @@ impl Envelope {
         let (key, value) = (record.and_then(|it| it.key), record.and_then(|it| it.value));
         let fields = RecordFields { timestamp: self.timestamp, key, value, headers: &headers };
         let fits = headers.len() <= HEADERS_MAX
+            && self.batch.total_bytes() < BATCH_BYTES_FULL
             && self.batch.total_bytes() + BatchBuilder::record_bytes_max(&fields) <= self.bytes_max;
         if fits || (self.batch.count() == 0 && record.is_none()) {
             self.batch.push(&fields);

@@ -311,11 +311,9 @@ impl Led {
     fn log_dropped(&mut self, cx: &mut Context<'_>) {
         for (cause, (count, range)) in core::mem::take(&mut self.unlogged) {
             let why = match cause {
-                Cause::Rejected => {
-                    "they were rejected, and the group has no errors.deadletterqueue.topic.name"
-                }
+                Cause::Rejected => "they were rejected, and the group has no dead-letter topic",
                 Cause::DeliveryLimit => {
-                    "they reached the delivery limit, and the group has no errors.deadletterqueue.topic.name"
+                    "they reached the delivery limit, and the group has no dead-letter topic"
                 }
                 Cause::Deleted => "they were deleted from the topic before the group finished them",
             };
@@ -340,14 +338,17 @@ fn restore(
     if stored.start() >= 0 {
         return Ok(SharePartition::new(config, stored, cx.now.mono, rng));
     }
-    let latest = || replica.latest(Isolation::ReadUncommitted, true);
+    // A group that starts behind the first records of an open transaction would get only a part of it.
+    let isolation =
+        if config.reads_committed { Isolation::ReadCommitted } else { Isolation::ReadUncommitted };
+    let latest = || replica.latest(isolation, true);
     let start = match config.start_at {
         StartAt::Earliest => replica.earliest(),
         StartAt::Latest => latest()?,
         StartAt::Age(age) => {
             let since = Timestamp(cx.now.wall.0.saturating_sub_unsigned(age.as_millis()).max(0));
             let end = latest()?;
-            replica.offset_at(since, Isolation::ReadUncommitted)?.unwrap_or(end)
+            replica.offset_at(since, isolation)?.unwrap_or(end)
         }
     };
     let mut queue = SharePartition::new(config, &Deliveries::starting_at(start.offset.0), cx.now.mono, rng);

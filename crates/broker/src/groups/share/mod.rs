@@ -71,6 +71,7 @@ pub(crate) struct Queues {
     /// The waiting records of all of them.
     waiting_records: u64,
     losses: census::Losses,
+    dead_letters: census::Losses,
     works: work::Works,
     /// The last number of a request or a share partition.
     last: u64,
@@ -98,6 +99,7 @@ impl Queues {
             touched: BTreeSet::new(),
             waiting_records: 0,
             losses: census::Losses::default(),
+            dead_letters: census::Losses::default(),
             works: work::Works::default(),
             last: 0,
             rng: rng.fork(3),

@@ -14,6 +14,8 @@ pub struct QueueCensus {
     pub pending_letters: Vec<ShareKey>,
     /// Those that have lost records while this node led them, with the time since the last loss.
     pub losses: Vec<(QueueName, Loss, Span)>,
+    /// Those for which this node has written dead letters in the last day, with their number.
+    pub dead_letters: Vec<(QueueName, u64)>,
     /// Those that this node leads, and that more workers would not advance.
     pub blocked: Vec<(QueueName, Blockage)>,
 }

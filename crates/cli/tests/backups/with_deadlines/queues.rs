@@ -79,6 +79,67 @@ fn a_rejected_record_waits_for_its_dead_letter_topic_and_is_redriven() {
 }
 
 #[test]
+fn without_any_setting_a_rejected_record_is_kept_reported_and_redriven() {
+    let site = Site::new();
+    let node = queue(&site, "");
+    node.says("redrive t --group g", 3, "has no dead letters");
+    accept_all_but(&node, 4, Acknowledgement::Reject);
+    drains(&node, 0..0);
+    assert_eq!(node.ok("consume __dlq.t -e -f %k=%v"), "4=value");
+    eventually(|| node.run("doctor", "").1, |said| said.contains("`ottla redrive t --group g`"));
+    node.ok("redrive t --group g");
+    drains(&node, 4..5);
+}
+
+#[test]
+fn aborted_records_are_delivered_only_on_request() {
+    let site = Site::new();
+    let node = site.start("data");
+    node.ok("topic create t -p 1");
+    node.ok("group create g t --share");
+    node.transact("t", &[Some(false), Some(true)]);
+    for reader in ["", "-G c ", "-G g --share "] {
+        assert_eq!(node.ok(&format!("consume t {reader}-e -f %v;")), "Some(true);");
+    }
+    assert_eq!(node.ok("consume t --read-uncommitted -e -f %v;"), "Some(false);Some(true);");
+}
+
+#[test]
+fn a_group_that_is_created_beforehand_has_a_lag_and_misses_nothing() {
+    let site = Site::new();
+    let node = site.start("data");
+    node.ok("topic create t -p 1");
+    node.write("t", 0..10, "history");
+    node.ok("group create g t --share");
+    node.ok("group create c t --offset beginning");
+    node.write("t", 10..110, "queued");
+    node.says("group create g t --share", 1, "exists already");
+    node.ok("group create g t --share --if-not-exists");
+    node.says("group describe g --output json", 0, r#""start_offset":10,"lag":100"#);
+    for (group, lag) in [("g", 100.0), ("c", 110.0)] {
+        let series = format!("kafka_consumergroup_lag_sum{{consumergroup=\"{group}\"");
+        eventually(|| node.metric(&series), |lags| *lags == [lag]);
+    }
+    drains(&node, 10..110);
+}
+
+#[test]
+fn a_deleted_transaction_marker_is_no_loss() {
+    let site = Site::new();
+    let node = site.start("data");
+    node.ok("topic create t -p 1");
+    node.transact("t", &[Some(true)]);
+    eventually(|| node.extent("t"), |log| *log == Some(0..2));
+    node.commit("done", "t", 1);
+    node.commit("behind", "t", 0);
+    node.trim("t", 2);
+    assert!(!node.run("group describe done", "").1.contains("deleted"));
+    node.says("group describe behind", 0, "offsets 0 to 1 were deleted");
+    eventually(|| node.run("doctor", "").1, |said| said.contains("group behind"));
+    assert!(!node.run("doctor", "").1.contains("group done"));
+}
+
+#[test]
 fn a_restored_group_continues_at_its_first_unfinished_record() {
     let site = Site::new();
     let node = queue(&site, "ottla.share.retry.backoff.ms=600000");

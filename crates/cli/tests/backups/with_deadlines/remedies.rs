@@ -106,10 +106,17 @@ fn a_schema_id_that_a_repair_loses_is_not_assigned_again() {
     let node = site.start("data");
     doctor_says(&node, "New schema ids have skipped them", true);
     std::fs::remove_file(site.path("data/losses.json")).unwrap();
+    node.says(
+        "topic delete _schemas",
+        1,
+        "ottla config set --topic _schemas ottla.state.protection.enable=false",
+    );
+    node.ok("config set --topic _schemas ottla.state.protection.enable=false");
     node.says("topic delete _schemas", 0, "warning: all schemas are deleted");
     node.ok("schema list");
     doctor_says(&node, "ottla topic restore _schemas", true);
     node.ok("topic restore _schemas");
+    node.says("topic delete _schemas", 1, "holds the schemas");
     doctor_says(&node, "lost schemas", false);
     node.feed("schema register d-value -", "\"float\"");
     for (subject, id) in [("a", 1), ("c", 1003), ("d", 1004)] {
@@ -122,7 +129,7 @@ fn schemas_that_retention_deletes_are_reported_at_once_and_after_a_restart() {
     let site = Site::new();
     let node = site.start("data");
     node.feed("schema register a-value -", "\"int\"");
-    node.ok("topic alter _schemas -c cleanup.policy=delete");
+    node.ok("topic alter _schemas -c cleanup.policy=delete -c ottla.state.protection.enable=false");
     doctor_says(&node, "_schemas deletes old records", true);
     node.ok("topic alter _schemas -c retention.ms=1");
     doctor_says(&node, "still has them in memory", true);
