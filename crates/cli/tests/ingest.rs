@@ -1,5 +1,6 @@
 //! `POST /topics/NAME` with compression, idempotency keys, nested keys and the REST Proxy's content types.
 
+use crate::backups::node::Site;
 use crate::harness::{NodeProcess, OTTLA, dev, eventually, run};
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
@@ -88,6 +89,44 @@ fn requests_with_the_same_idempotency_key_write_once_per_topic() {
 }
 
 #[test]
+fn one_key_writes_once_across_nodes_and_restarts() {
+    let site = Site::new();
+    let send = |cluster: &crate::backups::node::Node<'_>, node: u16, key: u16, body: &str| {
+        let mut socket = TcpStream::connect(cluster.http_address(node)).unwrap();
+        let length = body.len();
+        write!(
+            socket,
+            "POST /topics/t HTTP/1.0\r\nIdempotency-Key: {key}\r\nContent-Length: {length}\r\n\r\n{body}"
+        )
+        .unwrap();
+        socket
+    };
+    // A request has more batches than a partition remembers, and later requests use its producer id again.
+    let body = |key: u16| format!("{:?}", Vec::from_iter(key * 10..key * 10 + 10));
+    for is_restarted in [false, true] {
+        let (cluster, _) = site.start_three("data");
+        cluster.ok(if is_restarted {
+            "topic alter t -p 5"
+        } else {
+            "topic create t -p 2 -c max.message.bytes=100"
+        });
+        for key in 0..8 {
+            let together = [0, 1, 2].map(|node| send(&cluster, node, key, &body(key)));
+            for (node, socket) in (0..).zip(together) {
+                if response(socket) != written(10) {
+                    eventually(|| response(send(&cluster, node, key, &body(key))), |it| *it == written(10));
+                }
+            }
+            assert_eq!(response(send(&cluster, key % 3, key, "0")).0, 422);
+        }
+        let mut values: Vec<u16> = cluster.ok("consume t -e").lines().map(|it| it.parse().unwrap()).collect();
+        values.sort_unstable();
+        assert_eq!(values, Vec::from_iter(0..80));
+        cluster.terminate();
+    }
+}
+
+#[test]
 fn a_retry_after_a_closed_connection_repeats_no_record() {
     let node = Node::new();
     // Each record needs a write of its own, so the connection closes in the middle of the request.
@@ -108,12 +147,12 @@ fn a_retry_writes_only_the_records_that_failed() {
     let large = "2".repeat(190);
     let body = format!("[1,{large},3]");
     let first = node.post("u", KEY, &body);
-    assert!(first.0 == 400 && first.1.contains(r#""records":2"#), "{first:?}");
+    assert!(first.0 == 400 && first.1.contains(r#""records":1"#), "{first:?}");
     assert_eq!(node.post("u", KEY, &body), first);
     node.say("topic alter u -c max.message.bytes=1000");
     eventually(|| node.post("u", KEY, &body), |response| *response == written(3));
     assert_eq!(node.post("u", KEY, &body), written(3));
-    assert_eq!(node.say("consume u -e -f %v;"), format!("1;3;{large};"));
+    assert_eq!(node.say("consume u -e -f %v;"), format!("1;{large};3;"));
 }
 
 #[test]

@@ -166,13 +166,14 @@ pub struct Console<C> {
     cluster: C,
     access: Access,
     shared: Arc<Shared>,
+    idempotency_keys: Arc<records::IdempotencyKeys>,
 }
 
 impl<C: Cluster> Console<C> {
     /// A console for a cluster.
     #[must_use]
     pub fn new(cluster: C, access: Access) -> Self {
-        Self { cluster, access, shared: Arc::default() }
+        Self { cluster, access, shared: Arc::default(), idempotency_keys: Arc::default() }
     }
 
     /// Checks where a request comes from, before anything else is done for it.
@@ -211,7 +212,9 @@ impl<C: Cluster> Console<C> {
 
     /// Writes the JSON values of a request to the topic in its path.
     pub async fn ingest(&self, caller: Arc<Caller>, request: IngestRequest<'_>) -> Response {
-        records::ingest(self.session(caller), &request).await.unwrap_or_else(|problem| refused(&problem))
+        records::ingest(self.session(caller), &self.idempotency_keys, &request)
+            .await
+            .unwrap_or_else(|problem| refused(&problem))
     }
 
     /// Notes what happens to the cluster for the pages that show the last hour, as long as the node runs.

@@ -9,7 +9,6 @@ use crate::mirrors::Mirrors;
 use crate::node::Cluster;
 use crate::overview::Since;
 use crate::problem::Problem;
-use crate::records::IdempotencyKeys;
 use crate::responses::Responses;
 use crate::schemas;
 use crate::tasks;
@@ -43,7 +42,7 @@ const TAILS_MAX: usize = 32;
 /// What pages of the same user share. Rights may depend on the address.
 pub(crate) type User = (String, IpAddr);
 
-/// The state of the console on this node. All but the idempotency keys can be requested again.
+/// The state of the console on this node. All of it can be requested again.
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) figures: LatestFigures,
@@ -56,7 +55,6 @@ pub(crate) struct Shared {
     pub(crate) written: WrittenAt,
     pub(crate) schemas: schemas::Kept,
     pub(crate) since: Since,
-    pub(crate) idempotency_keys: IdempotencyKeys,
     pub(crate) searches: Arc<Semaphore>,
     pub(crate) tails: Arc<Semaphore>,
 }
@@ -74,7 +72,6 @@ impl Default for Shared {
             written: WrittenAt::default(),
             schemas: schemas::Kept::default(),
             since: Since::default(),
-            idempotency_keys: IdempotencyKeys::default(),
             searches: Arc::new(Semaphore::new(SEARCHES_MAX)),
             tails: Arc::new(Semaphore::new(TAILS_MAX)),
         }

@@ -1,5 +1,6 @@
 //! Writes the lines of a request as batches, and says which of them were not written.
 
+use super::idempotency::Producer;
 use super::produce::request;
 use crate::node::Cluster;
 use crate::problem::Problem;
@@ -9,7 +10,8 @@ use base::{BrokerId, PartitionIndex};
 use broker::Target;
 use cluster::Topic;
 use formats::files::FileRecord;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use wire::ErrorCode;
 use wire::produce::PartitionProduceResponse;
 use wire::record::{BatchBuilder, BatchMeta, RecordFields, RecordHeader};
 
@@ -26,8 +28,6 @@ pub(super) struct WrongLines {
     pub(super) count: u64,
     /// The highest HTTP status among the failed writes.
     pub(super) status: u16,
-    /// The lines of all failed writes.
-    pub(super) unacknowledged: Vec<u64>,
 }
 
 impl WrongLines {
@@ -42,10 +42,38 @@ impl WrongLines {
 /// Records for one partition, with the numbers of their lines.
 pub(super) struct Batch {
     lines: Vec<u64>,
+    /// The number of the request's earlier records for the partition.
+    sequence: i32,
     builder: BatchBuilder,
 }
 
-pub(super) fn add(batches: &mut VecDeque<Batch>, (line, record): (u64, &FileRecord), bytes_max: usize) {
+/// Whether batches have sequence numbers, and may have been sent before.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Attempt {
+    /// They have none.
+    Plain,
+    /// This request has claimed their idempotency key.
+    First,
+    /// An earlier request has.
+    Repetition,
+}
+
+impl Attempt {
+    /// Whether an error code says that the batch is committed already.
+    fn is_written(self, code: ErrorCode) -> bool {
+        // A later batch, or one of a later epoch, is only sent after this one was acknowledged.
+        let is_superseded =
+            [ErrorCode::OutOfOrderSequenceNumber, ErrorCode::InvalidProducerEpoch].contains(&code);
+        code == ErrorCode::DuplicateSequenceNumber || (self == Self::Repetition && is_superseded)
+    }
+}
+
+pub(super) fn add(
+    batches: &mut VecDeque<Batch>,
+    (line, record): (u64, &FileRecord),
+    bytes_max: usize,
+    producer: Option<Producer>,
+) {
     let headers: Vec<RecordHeader<'_>> =
         record.headers.iter().map(|(key, value)| RecordHeader { key, value: value.as_deref() }).collect();
     let fields = RecordFields {
@@ -56,7 +84,15 @@ pub(super) fn add(batches: &mut VecDeque<Batch>, (line, record): (u64, &FileReco
     };
     let room = bytes_max.saturating_sub(BatchBuilder::record_bytes_max(&fields));
     if batches.back().is_none_or(|batch| batch.builder.total_bytes() > room) {
-        batches.push_back(Batch { lines: Vec::new(), builder: BatchBuilder::new(BatchMeta::default()) });
+        let sequence =
+            batches.back().map_or(0, |last| last.sequence + i32::try_from(last.lines.len()).unwrap_or(0));
+        let meta = producer.map_or_else(BatchMeta::default, |Producer { id, epoch }| BatchMeta {
+            producer_id: id,
+            producer_epoch: epoch,
+            base_sequence: sequence,
+            ..BatchMeta::default()
+        });
+        batches.push_back(Batch { lines: Vec::new(), sequence, builder: BatchBuilder::new(meta) });
     }
     if let Some(batch) = batches.back_mut() {
         batch.builder.push(&fields);
@@ -64,39 +100,45 @@ pub(super) fn add(batches: &mut VecDeque<Batch>, (line, record): (u64, &FileReco
     }
 }
 
-/// Writes the batches of each partition in order: one at a time, because a request may have only one.
+/// Writes the batches of each partition in order: one at a time, because a request may have only one. Sequence numbers allow no
+/// gaps, so with them a partition gets no batch after a failed one.
 pub(super) async fn write<C: Cluster>(
     session: &Session<C>,
     topic: &Topic,
     mut batches: BTreeMap<i32, VecDeque<Batch>>,
+    attempt: Attempt,
     wrong: &mut WrongLines,
 ) {
     while !batches.is_empty() {
         let mut of_leaders: BTreeMap<BrokerId, Vec<(i32, Batch)>> = BTreeMap::new();
+        let (mut failed, mut first_lines) = (Vec::new(), Vec::new());
         for (index, waiting) in &mut batches {
             let Some(batch) = waiting.pop_front() else { continue };
+            first_lines.push((*index, batch.lines[0]));
             match topic.partition(PartitionIndex(*index)).and_then(|state| state.leader) {
                 Some(leader) => of_leaders.entry(leader).or_default().push((*index, batch)),
-                None => {
-                    wrong.status = 503;
-                    wrong.unacknowledged.extend(&batch.lines);
-                    batch
-                        .lines
-                        .iter()
-                        .for_each(|line| wrong.add(*line, format!("partition {index} has no leader")));
-                }
+                None => failed.extend(
+                    batch.lines.iter().map(|line| (*line, format!("partition {index} has no leader"), 503)),
+                ),
             }
         }
-        batches.retain(|_, waiting| !waiting.is_empty());
         let send = |(leader, batches)| {
-            Box::pin(write_to(session, topic, leader, batches)) as tasks::Boxed<'_, Vec<Failed>>
+            Box::pin(write_to(session, topic, leader, batches, attempt)) as tasks::Boxed<'_, Vec<Failed>>
         };
-        let failed = tasks::all(of_leaders.into_iter().map(send).collect()).await;
-        for (line, why, status) in failed.into_iter().flatten() {
+        failed.extend(tasks::all(of_leaders.into_iter().map(send).collect()).await.into_iter().flatten());
+        let failed_lines: BTreeSet<u64> = failed.iter().map(|(line, ..)| *line).collect();
+        for (line, why, status) in failed {
             wrong.add(line, why);
-            wrong.unacknowledged.push(line);
             wrong.status = wrong.status.max(status);
         }
+        first_lines.retain(|(_, line)| attempt != Attempt::Plain && failed_lines.contains(line));
+        for batch in first_lines.iter().filter_map(|(index, _)| batches.remove(index)).flatten() {
+            batch
+                .lines
+                .iter()
+                .for_each(|line| wrong.add(*line, "An earlier record of its partition has failed"));
+        }
+        batches.retain(|_, waiting| !waiting.is_empty());
     }
 }
 
@@ -106,6 +148,7 @@ async fn write_to<C: Cluster>(
     topic: &Topic,
     leader: BrokerId,
     batches: Vec<(i32, Batch)>,
+    attempt: Attempt,
 ) -> Vec<Failed> {
     let (mut lines, mut builders) = (BTreeMap::new(), Vec::new());
     for (index, batch) in batches {
@@ -123,7 +166,7 @@ async fn write_to<C: Cluster>(
         }
     };
     let written = response.responses.into_iter().flat_map(|topic| topic.partition_responses);
-    let failed = written.filter(|partition| partition.error_code != 0);
+    let failed = written.filter(|partition| !attempt.is_written(ErrorCode::from_code(partition.error_code)));
     failed
         .flat_map(|partition| reasons(&partition, lines.get(&partition.index).map_or(&[], Vec::as_slice)))
         .collect()

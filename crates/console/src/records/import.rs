@@ -1,7 +1,7 @@
 //! Writes the records of a file. The browser sends it in pieces, which end where a record does, first all of them to be checked.
 //! Nothing of a piece is written if one of its lines is no record.
 
-use super::batches::{WrongLines, add, write};
+use super::batches::{Attempt, WrongLines, add, write};
 use super::export::format;
 use super::produce::partition_of;
 use crate::node::Cluster;
@@ -38,9 +38,9 @@ pub(crate) async fn import<C: Cluster>(
     for (line, mut record) in records {
         record.timestamp = record.timestamp.or(Some(now));
         let kept = record.partition.filter(|_| keeps("partitions"));
-        match kept.or_else(|| partition_of(&topic, record.key.as_deref(), now)) {
+        match kept.or_else(|| partition_of(topic.partitions.len(), record.key.as_deref(), now)) {
             Some(index) if topic.partition(PartitionIndex(index)).is_some() => {
-                add(batches.entry(index).or_default(), (line, &record), bytes_max as usize);
+                add(batches.entry(index).or_default(), (line, &record), bytes_max as usize, None);
                 count += 1;
             }
             index => wrong.add(line, format!("{name} has no partition {}", index.unwrap_or_default())),
@@ -49,7 +49,7 @@ pub(crate) async fn import<C: Cluster>(
     if body["dry_run"] == true || wrong.count > 0 {
         return Ok(respond(&wrong, &file, if body["dry_run"] == true { count } else { 0 }));
     }
-    write(session, &topic, batches, &mut wrong).await;
+    write(session, &topic, batches, Attempt::Plain, &mut wrong).await;
     Ok(respond(&wrong, &file, count - wrong.count))
 }
 

@@ -1,7 +1,7 @@
 //! `POST /topics/NAME`: each JSON value of the body becomes a record. Nothing is written if any is invalid.
 
-use super::batches::{Batch, WrongLines, add, write};
-use super::idempotency::{Claim, Digest, Outcome};
+use super::batches::{Attempt, Batch, WrongLines, add, write};
+use super::idempotency::{Claim, Digest, IdempotencyKeys, Layout, Producer};
 use super::produce::partition_of;
 use crate::node::Cluster;
 use crate::problem::Problem;
@@ -13,14 +13,13 @@ use formats::files::FileRecord;
 use formats::json_text::JsonText;
 use serde_json::json;
 use std::collections::{BTreeMap, VecDeque};
-use tokio::sync::oneshot;
-use wire::ErrorCode;
 
 /// Each level of a key's path reads the record again.
 const KEY_DEPTH_MAX: usize = 16;
 
 pub(crate) async fn ingest<C: Cluster>(
     session: Session<C>,
+    keys: &IdempotencyKeys,
     request: &IngestRequest<'_>,
 ) -> Result<Response, Problem> {
     let (name, query) = (request.topic, Query::parse(request.query));
@@ -29,48 +28,58 @@ pub(crate) async fn ingest<C: Cluster>(
         return Err(Problem::invalid(format!("The parameter {other} is unknown: expected key=FIELD")));
     }
     let field = query.text("key");
+    let layout = Layout {
+        partitions: topic.partitions.len(),
+        spread: session.cluster.now().wall.0,
+        batch_bytes_max: session.cluster.topic_config(&session.cluster.image(), name).max_message_bytes,
+    };
+    let plan = |layout, producer| plan(&session, name, (request.body, field), layout, producer);
     let Some(key) = request.idempotency_key else {
-        let plan = plan(&session, &topic, request.body, field, None)?;
-        return Ok(send(&session, &topic, plan, None).await);
+        return Ok(send(&session, &topic, plan(layout, None)?, Attempt::Plain).await.0);
     };
     // A topic that is created again has another id, and lacks the records.
     let (principal, id) = (session.caller.principal.to_string(), topic.id.0.to_string());
     let key = Digest::of(&[principal.as_bytes(), id.as_bytes(), key]);
     let content = Digest::of(&[field.unwrap_or_default().as_bytes(), request.body]);
-    let claim = session.shared.idempotency_keys.claim(key, content).await?;
-    let earlier = claim.earlier(session.cluster.now().mono)?;
-    let plan = plan(&session, &topic, request.body, field, earlier.as_ref())?;
-    // A client that times out closes its connection, which drops this future. Its retry needs the outcome.
-    let (respond, response) = oneshot::channel();
-    session.cluster.clone().spawn(async move {
-        let _gone = respond.send(send(&session, &topic, plan, Some(claim)).await);
-    });
-    response.await.map_err(|_| Problem::kafka(ErrorCode::UnknownServerError, None))
+    let mut first = keys.find(&session, key).await?;
+    if first.is_none() {
+        let producer = keys.take_producer(&session).await?;
+        let plan = plan(layout, Some(producer)).inspect_err(|_| keys.release_producer(producer))?;
+        let own = Claim { request: content, producer, layout };
+        first = Some(keys.claim(&session, key, own).await?);
+        if first == Some(own) {
+            let (response, is_complete) = send(&session, &topic, plan, Attempt::First).await;
+            if is_complete {
+                keys.release_producer(producer);
+            }
+            return Ok(response);
+        }
+    }
+    let Some(first) = first.filter(|first| first.request == content) else {
+        let says = "This Idempotency-Key was used with another body or key field. Nothing was written. Use a new Idempotency-Key for each new request";
+        return Err(Problem::new(422, "IDEMPOTENCY_KEY_REUSED", says));
+    };
+    Ok(send(&session, &topic, plan(first.layout, Some(first.producer))?, Attempt::Repetition).await.0)
 }
 
 /// The writes of a request.
 struct Plan {
-    /// Includes the records that an earlier request with the same idempotency key has written.
     records: usize,
     batches: BTreeMap<i32, VecDeque<Batch>>,
 }
 
 fn plan<C: Cluster>(
     session: &Session<C>,
-    topic: &Topic,
-    body: &[u8],
-    field: Option<&str>,
-    earlier: Option<&Outcome>,
+    name: &str,
+    (body, field): (&[u8], Option<&str>),
+    layout: Layout,
+    producer: Option<Producer>,
 ) -> Result<Plan, Problem> {
     let text = input::text::decode(body).map_err(|error| Problem::invalid(error.to_string()))?;
     let values = values(&text)?;
-    let (now, name) = (session.cluster.now().wall.0, &*topic.name);
-    let bytes_max = session.cluster.topic_config(&session.cluster.image(), name).max_message_bytes as usize;
+    let (now, bytes_max) = (session.cluster.now().wall.0, layout.batch_bytes_max as usize);
     let mut batches = BTreeMap::new();
     for (number, value) in (1..).zip(&values) {
-        if earlier.is_some_and(|earlier| earlier.failed.binary_search(&number).is_err()) {
-            continue;
-        }
         let invalid = |why: String| Problem::invalid(format!("Record {number} {why}. Nothing was written"));
         if value.raw().len() > bytes_max {
             return Err(invalid(format!("is larger than the max.message.bytes of {name}, {bytes_max}")));
@@ -83,26 +92,28 @@ fn plan<C: Cluster>(
             timestamp: Some(now),
             ..FileRecord::default()
         };
-        let partition = partition_of(topic, record.key.as_deref(), now).unwrap_or_default();
-        add(batches.entry(partition).or_default(), (number, &record), bytes_max);
+        let partition =
+            partition_of(layout.partitions, record.key.as_deref(), layout.spread).unwrap_or_default();
+        add(batches.entry(partition).or_default(), (number, &record), bytes_max, producer);
     }
     Ok(Plan { records: values.len(), batches })
 }
 
-async fn send<C: Cluster>(session: &Session<C>, topic: &Topic, plan: Plan, claim: Option<Claim>) -> Response {
+/// Returns the response, and whether all records are acknowledged.
+async fn send<C: Cluster>(
+    session: &Session<C>,
+    topic: &Topic,
+    plan: Plan,
+    attempt: Attempt,
+) -> (Response, bool) {
     let mut failed = WrongLines::default();
-    write(session, topic, plan.batches, &mut failed).await;
-    if let Some(claim) = claim {
-        failed.unacknowledged.sort_unstable();
-        let outcome = Outcome { records: plan.records, failed: failed.unacknowledged.into() };
-        claim.finish(outcome, session.cluster.now().mono);
-    }
+    write(session, topic, plan.batches, attempt, &mut failed).await;
     let mut body = json!({ "records": plan.records as u64 - failed.count });
     if failed.count > 0 {
         body["failed"] =
             failed.first.iter().map(|(number, why)| json!({ "record": number, "says": why })).collect();
     }
-    Response::Json(failed.status.max(200), body.to_string())
+    (Response::Json(failed.status.max(200), body.to_string()), failed.count == 0)
 }
 
 /// The elements of an array, one other value, or a value per line.

@@ -39,7 +39,7 @@ pub(crate) async fn produce<C: Cluster>(
         .collect();
     let timestamp = session.cluster.now().wall.0;
     let partition = if body["partition"].is_null() {
-        partition_of(&topic, key.as_deref(), timestamp)
+        partition_of(topic.partitions.len(), key.as_deref(), timestamp)
     } else {
         body["partition"].as_i64().and_then(|number| i32::try_from(number).ok())
     };
@@ -75,8 +75,8 @@ pub(super) fn request(topic: &Topic, batches: Vec<(i32, BatchBuilder)>) -> Produ
 }
 
 /// The partition that Kafka's clients choose for a key. Without one, any will do.
-pub(super) fn partition_of(topic: &Topic, key: Option<&[u8]>, now: i64) -> Option<i32> {
-    let count = i32::try_from(topic.partitions.len()).ok().filter(|count| *count > 0)?;
+pub(super) fn partition_of(partitions: usize, key: Option<&[u8]>, now: i64) -> Option<i32> {
+    let count = i32::try_from(partitions).ok().filter(|count| *count > 0)?;
     match key {
         Some(key) => Some((murmur2(key) & 0x7fff_ffff).cast_signed() % count),
         None => i32::try_from(now.rem_euclid(i64::from(count))).ok(),
