@@ -113,6 +113,9 @@ bugs! {
     B46 Node "Accept any base offset that fits into a gap from compaction.",
     B47 Node "Send a consumer the later batches of a read without checking their headers.",
     B48 Node "Keep an unflushed batch after a gap that the gap index lacks.",
+    B49 Node "Send batches without checking their CRCs.",
+    B50 Node "Expire records with old timestamps that have just arrived.",
+    B51 Node "Expire records by their timestamps if a crash has lost their arrival time.",
     C1 Node "Let a transaction begin in a partition without its coordinator.",
     C2 Node "Let a late request end a later transaction.",
     C3 Node "Accept a late marker of an earlier transaction.",
@@ -130,6 +133,8 @@ bugs! {
     C20 Node "Commit an abort marker of a replicated topic before it is flushed.",
     C21 Cluster "Continue a transaction whose marker an unclean election may have lost.",
     C22 Node "Let a later claim of an Idempotency-Key replace the first one.",
+    C30 Node "Send commit markers while a backup reads the end offsets.",
+    C31 Node "Let a backup read the end offsets while a commit has only some of its markers.",
     D1 Node "Acknowledge a commit before its record is durable.",
     D2 Node "Expire offsets of a group that is in use.",
     D3 Node "Let live state and replay disagree.",
@@ -308,6 +313,7 @@ bugs! {
     T60 Node "Retract the uploads of a leader that was deposed.",
     T61 Node "Take every orphan of an earlier writer for one that came from its log.",
     T62 Node "Purge a tier whose manifest is lost.",
+    T63 Node "Upload records without their arrival time.",
 }
 
 #[cfg(feature = "sim")]

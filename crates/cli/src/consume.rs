@@ -1,6 +1,7 @@
 //! `ottla consume`: records become lines.
 
 mod queue;
+mod stall;
 
 use crate::connect::{Connect, Done, Failure, block_on, hint};
 use crate::format::{Format, Shown};
@@ -15,6 +16,7 @@ use client::{
     Isolation, OffsetReset, OffsetSpec, Seek, TopicPartition,
 };
 use formats::schema_id;
+use stall::StallWatch;
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::io::{self, IsTerminal as _, Write};
@@ -127,7 +129,8 @@ impl Consume {
         let mut schemas = self.schemas()?;
         consumer.subscribe(&topics);
         let print = |out: &mut Out, record: &ConsumerRecord| self.print(out, record, &mut schemas);
-        let printed = print_records(&consumer, self.count, self.exit, print).await;
+        let printed =
+            print_records(&consumer, self.count, self.exit.then(|| self.connect.patience()), print).await;
         // What was printed is committed, whatever ended the printing.
         let left = leave(&consumer).await;
         printed.and(Decoder::finish(schemas)).and(left)
@@ -194,6 +197,7 @@ impl Consume {
     ) -> Done {
         let mut left = self.count.unwrap_or(u64::MAX);
         let mut schemas = self.schemas()?;
+        let mut watch = StallWatch::new(stops.is_some().then(|| self.connect.patience()));
         // Buffered, but what is there is shown before waiting for more.
         let mut out = io::BufWriter::with_capacity(64 << 10, io::stdout().lock());
         loop {
@@ -202,7 +206,7 @@ impl Consume {
                 return Decoder::finish(schemas);
             }
             let polled = tokio::select! {
-                polled = consumer.poll(POLL_MAX) => polled,
+                polled = watch.poll(consumer, POLL_MAX) => polled?,
                 _ = tokio::signal::ctrl_c() => return Decoder::finish(schemas),
             };
             for record in &polled.records {
@@ -275,21 +279,22 @@ const OPEN_TRANSACTION_PATIENCE: Duration = Duration::from_secs(10);
 /// Buffered standard output.
 pub(crate) type Out = io::BufWriter<io::StdoutLock<'static>>;
 
-/// Prints up to `count` records; with `exits_at_end`, until all assigned partitions are at their ends. The consumer's
-/// positions never pass a record that was not printed, even if the future is dropped.
+/// Prints up to `count` records; with `exits_at_end`, until all assigned partitions are at their ends, or a storage error has
+/// lasted that long. The consumer's positions never pass a record that was not printed, even if the future is dropped.
 pub(crate) async fn print_records(
     consumer: &Consumer,
     count: Option<u64>,
-    exits_at_end: bool,
+    exits_at_end: Option<Duration>,
     mut print: impl FnMut(&mut Out, &ConsumerRecord) -> Done,
 ) -> Done {
     let mut left = count.unwrap_or(u64::MAX);
     let mut ended: BTreeSet<TopicPartition> = BTreeSet::new();
     let mut out = io::BufWriter::with_capacity(64 << 10, io::stdout().lock());
+    let mut watch = StallWatch::new(exits_at_end);
     while left > 0 {
         let most = usize::try_from(left).unwrap_or(POLL_MAX).min(POLL_MAX);
         let polled = tokio::select! {
-            polled = consumer.poll(most) => polled,
+            polled = watch.poll(consumer, most) => polled?,
             _ = tokio::signal::ctrl_c() => return Ok(()),
         };
         let printed = polled.records.iter().try_for_each(|record| print(&mut out, record));
@@ -305,7 +310,10 @@ pub(crate) async fn print_records(
             heed(event)?;
         }
         let mine = consumer.assignment();
-        if exits_at_end && !mine.is_empty() && mine.iter().all(|partition| ended.contains(partition)) {
+        if exits_at_end.is_some()
+            && !mine.is_empty()
+            && mine.iter().all(|partition| ended.contains(partition))
+        {
             return Ok(());
         }
     }

@@ -195,8 +195,8 @@ fn the_scrubber_finds_a_damaged_record_which_is_not_served_until_the_repair() {
     let lost = node.damage("t-0", 15, 64);
     node.says("config set --broker 1 ottla.scrub.interval.ms=1000", 0, "");
     let said = eventually(|| node.run("doctor", ""), |(exit, _)| *exit == 4).1;
-    assert!(said.contains("t-0 is damaged") && said.contains("ottla storage repair"), "{said}");
-    node.says("consume t -o beginning -e", 1, "CORRUPT_MESSAGE");
+    assert!(said.contains("t-0 is damaged at offsets") && said.contains("ottla storage repair"), "{said}");
+    node.says("consume t -o beginning -e --timeout 2", 1, "t-0 cannot be read: KAFKA_STORAGE_ERROR");
     node.says(&format!("consume t -p 0 -o {} -e", lost.end), 0, "29");
     node.stop();
     node.says("storage repair data", 0, "t-0 loses offset");

@@ -186,7 +186,7 @@ impl Replica {
     }
 
     /// Deletes the segments that `retention.ms` or `retention.bytes` does not keep; open handles can still read them. True if
-    /// there were any. Waits for the disk, without the lock.
+    /// there were any. Also passes the arrival times to the log directory. Waits for the disk, without the lock.
     ///
     /// # Errors
     /// When a file cannot be deleted.
@@ -197,6 +197,10 @@ impl Replica {
             hit!(retention_deleted);
             self.delete_segments(segments)?;
             has_deleted = true;
+        }
+        let mut inner = self.inner();
+        if !inner.role.is_gone() {
+            inner.log.report_arrivals(now.wall);
         }
         Ok(has_deleted)
     }

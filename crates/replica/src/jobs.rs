@@ -27,7 +27,7 @@ pub enum Job {
         /// The first offset of that read.
         from: EndOffset,
     },
-    /// Checks whether the batches are damaged here that a follower has received damaged, and quarantines them.
+    /// Checks whether the batches are damaged here that a follower or a fetch has found corrupt, and quarantines them.
     Verify {
         /// The partition.
         replica: Arc<Replica>,

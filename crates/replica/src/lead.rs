@@ -304,6 +304,7 @@ impl Inner {
         if request.epoch == LeaderEpoch::UNKNOWN {
             return Err(ReadError { code: ErrorCode::FencedLeaderEpoch });
         }
+        self.log.expire_recent(now);
         if self.is_donor_for(from.follower.id, request.epoch) {
             return self.read_as_donor(request);
         }
@@ -341,7 +342,6 @@ impl Inner {
         read.has_new_offsets = from.high_watermark.is_none_or(|known| known < read.high_watermark)
             || from.log_start.is_some_and(|known| known < log_start.offset());
         read.is_throttled = self.is_throttled(index, from.follower.id);
-        self.log.expire_recent(now);
         if request.from == end {
             read.waits = true;
             self.waiters.watch_end(request.reader, self.bytes);

@@ -160,7 +160,7 @@ impl Replica {
         self.read_at(request, Instant::default())
     }
 
-    /// The same with the time, which decides whether the header of one of the last batches is checked.
+    /// The same with the time, which decides whether the last batches are checked.
     ///
     /// # Errors
     /// The error code for the client.

@@ -100,11 +100,13 @@ impl Replica {
     /// The job for a read that has met damage, unless one has just run.
     #[must_use]
     pub fn quarantine_job(self: &Arc<Self>, from: EndOffset, now: Instant) -> Option<Job> {
-        let last = &mut self.inner().quarantined_at;
-        last.is_none_or(|at| now.since(at) >= QUARANTINE_INTERVAL).then(|| {
-            *last = Some(now);
-            Job::Quarantine { replica: self.clone(), from }
-        })
+        self.inner().begins_quarantine(now).then(|| Job::Quarantine { replica: self.clone(), from })
+    }
+
+    /// The same for a batch that has failed its check without the lock. A truncation may be the cause, so the job reads it again.
+    #[must_use]
+    pub fn verify_job(self: &Arc<Self>, from: EndOffset, now: Instant) -> Option<Job> {
+        self.inner().begins_quarantine(now).then(|| Job::Verify { replica: self.clone(), from, bytes_max: 1 })
     }
 
     /// Keeps readers from the damage that a read from this offset on has met (B41). Checks one segment, and waits for the disk.
@@ -134,9 +136,25 @@ impl Replica {
     pub fn has_flaws(&self) -> bool {
         self.inner().log.has_flaws()
     }
+
+    /// The offsets of those batches, in order.
+    #[must_use]
+    pub fn flawed_offsets(&self) -> Vec<std::ops::Range<i64>> {
+        let mut offsets = Vec::from_iter(self.inner().log.flawed_offsets());
+        offsets.sort_by_key(|offsets| offsets.start);
+        offsets
+    }
 }
 
 impl Inner {
+    fn begins_quarantine(&mut self, now: Instant) -> bool {
+        let is_due = self.quarantined_at.is_none_or(|at| now.since(at) >= QUARANTINE_INTERVAL);
+        if is_due {
+            self.quarantined_at = Some(now);
+        }
+        is_due
+    }
+
     fn reindex_gaps(&mut self, segment: &SegmentScrub) -> bool {
         let is_needed = self.log.reindex_gaps(segment);
         if is_needed {

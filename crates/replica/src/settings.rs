@@ -22,6 +22,7 @@ pub(crate) fn log_config(config: &TopicConfig, producer_expiration: Span) -> Log
             TimestampType::LogAppendTime => Stamp::LogAppendTime,
         },
         retention_time: config.retention,
+        retention_counts_arrival: config.retention_counts_arrival,
         retention_bytes: config.retention_bytes,
         deletes: config.cleanup.delete,
         compacts: config.cleanup.compact,

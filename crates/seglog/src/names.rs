@@ -21,6 +21,8 @@ pub(crate) const CLEANER_OFFSETS: &str = "cleaner-offset-checkpoint";
 pub(crate) const FLUSH_POINTS: &str = "flush-points";
 /// Recent small appends, until their segments are flushed.
 pub(crate) const JOURNAL: &str = "journal";
+/// When the records of each log arrived. Kafka and earlier releases ignore it.
+pub(crate) const ARRIVAL_TIMES: &str = "arrival-times";
 /// Keeps a directory closed after a failed flush.
 pub(crate) const FENCED: &str = "fenced";
 /// Format of the directory.

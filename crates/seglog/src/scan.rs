@@ -4,7 +4,7 @@
 //! larger one; a batch need not fit in it.
 
 use crate::disk::{DiskError, DiskFile};
-use wire::record::{BatchError, BatchHeader, CRC_START, Crc32c, EndTxnMarker, HEADER_BYTES, Records};
+use wire::record::{BatchError, BatchHeader, CRC_START, Crc32c, EndTxnMarker, HEADER_BYTES, Records, crc32c};
 
 const HEADER_WINDOW: usize = 4 << 10;
 const CHECKSUM_WINDOW: usize = 256 << 10;
@@ -66,8 +66,10 @@ pub(crate) struct HeaderScan<'f> {
     /// The lowest valid offset for the next batch.
     expected: i64,
     window: Vec<u8>,
-    /// The size of the next read.
+    /// The size of a read.
     window_bytes: usize,
+    /// Beyond this position, only headers are read.
+    read_ahead_end: u64,
     window_at: u64,
     window_filled: usize,
 }
@@ -93,14 +95,15 @@ impl<'f> HeaderScan<'f> {
             expected,
             window: Vec::new(),
             window_bytes: window,
+            read_ahead_end: end,
             window_at: 0,
             window_filled: 0,
         }
     }
 
-    /// Sets the size of further reads.
-    pub(crate) const fn set_window(&mut self, bytes: usize) {
-        self.window_bytes = bytes;
+    /// Reads no more than single headers from a position on.
+    pub(crate) const fn read_ahead_to(&mut self, position: u64) {
+        self.read_ahead_end = position;
     }
 
     /// Goes back to a batch, keeping what was read.
@@ -141,6 +144,36 @@ impl<'f> HeaderScan<'f> {
         Ok(Some(LocatedBatch { header, position }))
     }
 
+    /// Compares the checksum of the batch that [`Self::next`] has returned.
+    pub(crate) fn check_crc(&mut self, located: &LocatedBatch) -> Result<(), ScanError> {
+        let (stored, computed) = (located.header.crc, self.checksum(located)?);
+        if computed == stored {
+            return Ok(());
+        }
+        let cause = BatchError::CrcMismatch { stored, computed };
+        Err(ScanError::Damaged(Damage { position: located.position, cause }))
+    }
+
+    /// Through the window that the header was read by: batches are mostly smaller, and then one read serves several.
+    fn checksum(&mut self, located: &LocatedBatch) -> Result<u32, DiskError> {
+        let (mut at, end) = (located.position + CRC_START as u64, located.end_position());
+        let left = |at: u64| usize::try_from(end - at).unwrap_or(usize::MAX);
+        let known = self.known(at, left(at));
+        if known.len() == left(at) {
+            return Ok(crc32c(known));
+        }
+        let mut crc = Crc32c::new();
+        while at < end {
+            let read = self.some(at, left(at))?;
+            if read.is_empty() {
+                break;
+            }
+            crc.update(read);
+            at += read.len() as u64;
+        }
+        Ok(crc.finish())
+    }
+
     /// The bytes at the position, as many as a header has if there are so many.
     fn head(&mut self) -> Result<&[u8], DiskError> {
         let left = usize::try_from(self.end - self.position).unwrap_or(usize::MAX);
@@ -167,7 +200,8 @@ impl<'f> HeaderScan<'f> {
     }
 
     fn fill(&mut self, from: u64) -> Result<(), DiskError> {
-        let left = usize::try_from(self.end.saturating_sub(from)).unwrap_or(usize::MAX);
+        let end = self.read_ahead_end.max(from + HEADER_BYTES as u64).min(self.end);
+        let left = usize::try_from(end.saturating_sub(from)).unwrap_or(usize::MAX);
         let fill = left.min(self.window_bytes);
         if self.window.len() < fill {
             (self.window, self.window_filled) = (vec![0; fill], 0);
@@ -201,28 +235,7 @@ impl<'f> ChecksumScan<'f> {
             let found = header.base_offset;
             return Err(damaged(BatchError::OffsetsNotIncreasing { expected, found }));
         }
-        let computed = self.checksum(&located)?;
-        if computed != header.crc {
-            return Err(damaged(BatchError::CrcMismatch { stored: header.crc, computed }));
-        }
-        Ok(Some(located))
-    }
-
-    /// Through the window that the header was read by: batches are mostly smaller, and then one read serves several.
-    fn checksum(&mut self, located: &LocatedBatch) -> Result<u32, DiskError> {
-        let mut crc = Crc32c::new();
-        let mut at = located.position + CRC_START as u64;
-        let end = located.end_position();
-        while at < end {
-            let left = usize::try_from(end - at).unwrap_or(usize::MAX);
-            let read = self.header_scan.some(at, left)?;
-            if read.is_empty() {
-                break;
-            }
-            crc.update(read);
-            at += read.len() as u64;
-        }
-        Ok(crc.finish())
+        self.header_scan.check_crc(&located).map(|()| Some(located))
     }
 }
 

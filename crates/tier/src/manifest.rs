@@ -29,7 +29,8 @@ pub struct Entry {
     pub footer_bytes: u64,
     /// Its greatest timestamp.
     pub greatest: Timestamp,
-    /// Its greatest timestamp that was plausible at the upload.
+    /// When its youngest record was written: its arrival, or the greatest timestamp that was plausible at the upload, whichever
+    /// is later.
     pub youngest: Timestamp,
     /// Every transaction with a record before this offset has its marker before `end`.
     pub settled_to: EndOffset,
@@ -107,14 +108,20 @@ impl Entry {
         entries.iter().copied().reduce(add).map(|sum| Self { name, footer_bytes: 0, ..sum })
     }
 
-    /// A timestamp that is no longer in the future counts: the leader's clock may have been behind at the upload.
+    /// Its age by timestamps. One that is no longer in the future counts: the leader's clock may have been behind at the upload.
     pub(crate) fn youngest_at(&self, now: Timestamp) -> Timestamp {
         let is_plausible = believable(self.greatest.0, now) == self.greatest;
-        if is_plausible { self.youngest.max(self.greatest) } else { self.youngest }
+        if is_plausible { self.greatest } else { self.youngest }
     }
 
     pub(crate) fn candidate(&self, now: Timestamp) -> Candidate {
-        Candidate { end: self.end.0, bytes: self.bytes, youngest: self.youngest_at(now), is_active: false }
+        Candidate {
+            end: self.end.0,
+            bytes: self.bytes,
+            youngest: self.youngest_at(now),
+            arrived: self.youngest,
+            is_active: false,
+        }
     }
 }
 

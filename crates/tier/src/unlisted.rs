@@ -50,7 +50,8 @@ impl Replay {
         }
         let mut tail = Tail { producers: producer::encode(&producers).into(), ..Tail::at(self.entry.end) };
         tail.set_epochs(&epochs);
-        let entry = Entry { youngest, settled_to: tail.settled_to(), ..self.entry };
+        // Only the manifest had the arrival time.
+        let entry = Entry { youngest: youngest.max(self.now), settled_to: tail.settled_to(), ..self.entry };
         Some(Replayed { entry, tail, last_batch: *batches().last()?.header() })
     }
 }

@@ -209,6 +209,7 @@ pub const NOT_DEMANDED: &[(&str, &str)] = &[
     ("controller_forgotten", MEMBERSHIP),
     ("controller_reads_before_it_fences", SELDOM),
     ("truncation_failed", SELDOM),
+    ("corrupt_batch_withheld", SELDOM),
     ("damage_before_start", SELDOM),
     ("damage_found_by_a_reader", SELDOM),
     ("damage_reported", SELDOM),

@@ -7,18 +7,20 @@ use super::reader::{Reader, ReaderKind, TopicChange};
 use super::reading::{FetchResult, read_partitions, response as fetch_response};
 use super::session::{BegunSession, FetchContext, Fetcher, Sessions};
 use crate::node::effects::{Effects, Level};
-use crate::node::job::{ColdRange, Job, Prefetch};
+use crate::node::job::{Job, Prefetch};
 use crate::node::limits::Limit;
 use crate::node::request::{ConnId, RawRequest};
 use crate::protocol::fetch::{refusal as fetch_refusal, throttled as fetch_throttled, unreadable_bytes};
 use base::{Instant, Now, hit};
 use cluster::partition::Incarnation;
-use replica::{Isolation, Replica};
-use seglog::LookUp;
+use replica::Isolation;
+use seglog::{ReadError, ReadSlice};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::Arc;
 use wire::ErrorCode;
 use wire::fetch::FetchRequest;
+
+/// A job checks the records of a larger response, so that the reactor's other connections do not wait.
+const REACTOR_CHECK_BYTES_MAX: u64 = 2 << 20;
 
 /// A fetch that waits until there are enough bytes.
 #[derive(Debug)]
@@ -295,7 +297,8 @@ impl Reactor {
             waiting.follower.is_some() && self.shared.throttles.leader.held_until(now.mono).is_some();
         let found = read_partitions(&self.view, reader, &waiting, (now, is_held), fx);
         if !found.look_ups.is_empty() {
-            return self.prefetch(waiting, None, Vec::new(), found.look_ups, fx);
+            let job = Prefetch { look_ups: found.look_ups, ..self.new_prefetch(&waiting) };
+            return self.prefetch(waiting, None, job, fx);
         }
         let enough = found.available >= waiting.bytes_min || found.urgent;
         // There is no reason to wait without partitions or without time.
@@ -371,14 +374,29 @@ impl Reactor {
         }
     }
 
-    /// Sends a response once its records are in the page cache, so that the reactor never waits for the disk.
-    fn send_fetch(&mut self, now: Now, waiting: DelayedFetch, found: FetchResult, fx: &mut Effects) {
-        let cold = found.cold();
-        if cold.is_empty() {
+    /// Sends a response once its records are in the page cache and checked. The reactor never waits for the disk.
+    fn send_fetch(&mut self, now: Now, waiting: DelayedFetch, mut found: FetchResult, fx: &mut Effects) {
+        let is_cached = |slice: &ReadSlice| slice.file.is_cached(slice.position, slice.length);
+        let unchecked_bytes: u64 = found.unchecked().map(|slice| slice.length).sum();
+        if unchecked_bytes <= REACTOR_CHECK_BYTES_MAX && found.slices().all(is_cached) {
+            let checked = found.unchecked().map(ReadSlice::checked_length).collect();
+            found.keep_checked(checked, &waiting, now, fx);
             return self.answer_fetch(now, &waiting, found, fx);
         }
         hit!(fetch_prefetched);
-        self.prefetch(waiting, Some(found), cold, Vec::new(), fx);
+        let cold = found.slices().filter(|slice| slice.unchecked.is_none() && !is_cached(slice));
+        let job = Prefetch {
+            ranges: cold.map(|slice| (slice.file.clone(), slice.position, slice.length)).collect(),
+            unchecked: found.unchecked().cloned().collect(),
+            ..self.new_prefetch(&waiting)
+        };
+        self.prefetch(waiting, Some(found), job, fx);
+    }
+
+    /// A job for a fetch that has nothing to read yet.
+    const fn new_prefetch(&mut self, waiting: &DelayedFetch) -> Prefetch {
+        let (reader, number) = (waiting.reader, self.fetches.next_number());
+        Prefetch { reader, number, ranges: Vec::new(), unchecked: Vec::new(), look_ups: Vec::new() }
     }
 
     /// Starts a job that reads bytes into the page cache.
@@ -386,23 +404,29 @@ impl Reactor {
         &mut self,
         waiting: DelayedFetch,
         found: Option<FetchResult>,
-        ranges: Vec<ColdRange>,
-        look_ups: Vec<(Arc<Replica>, LookUp)>,
+        job: Prefetch,
         fx: &mut Effects,
     ) {
-        let number = self.fetches.next_number();
-        fx.jobs.push(Job::Prefetch(Prefetch { reader: waiting.reader, number, ranges, look_ups }));
-        self.fetches.prefetching.insert(waiting.reader, Prefetching { waiting, found, number });
+        self.fetches.prefetching.insert(waiting.reader, Prefetching { waiting, found, number: job.number });
+        fx.jobs.push(Job::Prefetch(job));
     }
 
-    /// The records of a response are in the page cache now.
-    pub(crate) fn fetch_prefetched(&mut self, now: Now, reader: u64, number: u64, fx: &mut Effects) {
+    /// The records of a response are in the page cache now, and checked.
+    pub(crate) fn fetch_prefetched(
+        &mut self,
+        now: Now,
+        reader: u64,
+        number: u64,
+        checked: Vec<Result<u64, ReadError>>,
+        fx: &mut Effects,
+    ) {
         let is_this =
             self.fetches.prefetching.get(&reader).is_some_and(|prefetching| prefetching.number == number);
         let prefetched = if is_this { self.fetches.prefetching.remove(&reader) } else { None };
         match prefetched {
-            Some(Prefetching { waiting, found: Some(found), .. }) => {
-                self.answer_fetch(now, &waiting, found, fx)
+            Some(Prefetching { waiting, found: Some(mut found), .. }) => {
+                found.keep_checked(checked, &waiting, now, fx);
+                self.answer_fetch(now, &waiting, found, fx);
             }
             Some(Prefetching { waiting, found: None, .. }) => {
                 self.try_fetch(now, DelayedFetch { has_looked_up: true, ..waiting }, fx);
@@ -411,15 +435,14 @@ impl Reactor {
         }
     }
 
-    fn answer_fetch(&mut self, now: Now, waiting: &DelayedFetch, mut found: FetchResult, fx: &mut Effects) {
-        if waiting.follower.is_none() {
-            found.check_headers();
-        }
+    fn answer_fetch(&mut self, now: Now, waiting: &DelayedFetch, found: FetchResult, fx: &mut Effects) {
         let token = waiting.raw.token;
         let excess = self.throttle_fetch(waiting, found.bytes);
         if excess.is_none() && waiting.raw.caller.node.is_none() {
             self.shared.counters.fetched(found.bytes, found.error_codes());
-            found.note_read(&self.view, now.mono);
+            if waiting.follower.is_none() {
+                found.note_read(&self.view, now.mono);
+            }
         }
         self.shared.throttles.leader.record(now.mono, found.throttled_bytes());
         let response = match (excess, self.fetches.readers.get_mut(&waiting.reader)) {

@@ -496,8 +496,8 @@ impl Reactor {
     }
 
     fn job_done(&mut self, now: Now, done: JobDone, fx: &mut Effects) {
-        if let JobDone::Prefetched { reader, number } = done {
-            return self.fetch_prefetched(now, reader, number, fx);
+        if let JobDone::Prefetched { reader, number, checked } = done {
+            return self.fetch_prefetched(now, reader, number, checked, fx);
         }
         if let JobDone::Trimmed { raw, outcomes } = done {
             return self.trimmed(now, raw, outcomes, fx);

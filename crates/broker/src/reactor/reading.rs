@@ -4,7 +4,7 @@ use super::fetch::DelayedFetch;
 use super::reader::{CachedPartition, LogOffsets, Reader};
 use super::session::FetchContext;
 use crate::node::effects::Effects;
-use crate::node::job::{ColdRange, Job};
+use crate::node::job::Job;
 use crate::node::mail::StorageMail;
 use crate::node::request::{EncodedFrame, Fragment};
 use crate::node::view::{BrokerEndpoint, View};
@@ -26,8 +26,6 @@ use wire::{ErrorCode, Records};
 #[derive(Debug, Default)]
 pub(crate) struct FetchResult {
     parts: Vec<PartitionResult>,
-    /// The replicas with records for a consumer, and their bytes.
-    sources: Vec<(Arc<Replica>, u64)>,
     /// Bytes of records.
     pub(crate) bytes: u64,
     /// Bytes that count towards `min_bytes`. As in Kafka, a partition with more than its limit counts with the whole limit.
@@ -43,8 +41,16 @@ pub(crate) struct FetchResult {
 struct PartitionResult {
     part: u32,
     data: PartitionData,
-    slice: Option<ReadSlice>,
+    records: Option<FoundRecords>,
     is_throttled: bool,
+}
+
+#[derive(Debug)]
+struct FoundRecords {
+    slice: ReadSlice,
+    replica: Arc<Replica>,
+    /// The first requested offset in the slice.
+    from: EndOffset,
 }
 
 impl FetchResult {
@@ -54,39 +60,78 @@ impl FetchResult {
 
     /// Counts the records at their replicas, once they are sent.
     pub(crate) fn note_read(&self, view: &View, now: base::Instant) {
-        for (replica, bytes) in &self.sources {
-            replica.meter.note_read(*bytes, view.led_replica(replica.topic, replica.index).is_some(), now);
+        for FoundRecords { slice, replica, .. } in self.parts.iter().filter_map(|part| part.records.as_ref())
+        {
+            replica.meter.note_read(
+                slice.length,
+                view.led_replica(replica.topic, replica.index).is_some(),
+                now,
+            );
         }
     }
 
     /// The partitions with records.
     pub(crate) fn with_records(&self) -> impl Iterator<Item = u32> {
-        self.parts.iter().filter(|found| found.slice.is_some()).map(|found| found.part)
+        self.parts.iter().filter(|found| found.records.is_some()).map(|found| found.part)
     }
 
     /// Bytes for replicas that are throttled and not in sync.
     pub(crate) fn throttled_bytes(&self) -> u64 {
         let throttled = self.parts.iter().filter(|found| found.is_throttled);
-        throttled.filter_map(|found| found.slice.as_ref()).map(|slice| slice.length).sum()
+        throttled.filter_map(|found| found.records.as_ref()).map(|records| records.slice.length).sum()
     }
 
-    /// Leaves out the batches from a corrupt header on. The records have to be in the page cache.
-    pub(crate) fn check_headers(&mut self) {
-        for PartitionResult { data, slice, .. } in &mut self.parts {
-            let Some(slice) = slice else { continue };
+    /// The file ranges of the records.
+    pub(crate) fn slices(&self) -> impl Iterator<Item = &ReadSlice> {
+        self.parts.iter().filter_map(|found| Some(&found.records.as_ref()?.slice))
+    }
+
+    /// The ranges that must not be sent before a check.
+    pub(crate) fn unchecked(&self) -> impl Iterator<Item = &ReadSlice> {
+        self.slices().filter(|slice| slice.unchecked.is_some())
+    }
+
+    /// Cuts those ranges to their checked lengths. A partition whose first batch has failed gets an error.
+    pub(crate) fn keep_checked(
+        &mut self,
+        checked: Vec<Result<u64, seglog::ReadError>>,
+        waiting: &DelayedFetch,
+        now: Now,
+        fx: &mut Effects,
+    ) {
+        let is_unchecked = |part: &&mut PartitionResult| {
+            part.records.as_ref().is_some_and(|records| records.slice.unchecked.is_some())
+        };
+        for (part, length) in self.parts.iter_mut().filter(is_unchecked).zip(checked) {
+            let Some(FoundRecords { slice, replica, from }) = &mut part.records else { continue };
             self.bytes -= slice.length;
-            slice.check_headers();
-            self.bytes += slice.length;
-            data.records = Some(Records::Elsewhere { length: slice_length(slice) });
+            let code = match length {
+                Ok(length) => {
+                    (slice.length, slice.unchecked) = (length, None);
+                    self.bytes += length;
+                    part.data.records = Some(Records::Elsewhere { length: slice_length(slice) });
+                    continue;
+                }
+                Err(seglog::ReadError::Damaged(_)) => {
+                    hit!(corrupt_batch_withheld);
+                    fx.jobs.extend(replica.verify_job(*from, now.mono).map(Job::Partition));
+                    corruption_code(waiting)
+                }
+                Err(seglog::ReadError::Disk(_) | seglog::ReadError::OutOfRange { .. }) => {
+                    fx.send(StorageMail::ReadFailed(replica.clone()));
+                    ErrorCode::KafkaStorageError
+                }
+            };
+            let wanted = FetchPartition { partition: part.data.partition_index, ..FetchPartition::default() };
+            (part.data, part.records) = (error(&wanted, code), None);
         }
     }
+}
 
-    /// File ranges that are not in the page cache.
-    pub(crate) fn cold(&self) -> Vec<ColdRange> {
-        let slices = self.parts.iter().filter_map(|found| found.slice.as_ref());
-        let cold = slices.filter(|slice| !slice.file.is_cached(slice.position, slice.length));
-        cold.map(|slice| (slice.file.clone(), slice.position, slice.length)).collect()
-    }
+/// Consumers look up the leader and retry after a storage error, but pass `CORRUPT_MESSAGE` to the application. A leader that
+/// recovers its tail needs that code to give up on a donor.
+const fn corruption_code(waiting: &DelayedFetch) -> ErrorCode {
+    if waiting.follower.is_some() { ErrorCode::CorruptMessage } else { ErrorCode::KafkaStorageError }
 }
 
 /// Reads every partition of a fetch that is due; the offsets of the others have not changed. Throttled replicas that
@@ -109,7 +154,7 @@ pub(crate) fn read_partitions(
             if let Some(replica) = waiting.follower.and_then(|_| place.replica.upgrade()) {
                 data.unknown_tags = tags::of_repairs(replica.repairs());
             }
-            found.parts.push(PartitionResult { part: *part, data, slice: None, is_throttled: false });
+            found.parts.push(PartitionResult { part: *part, data, records: None, is_throttled: false });
         }
     }
     found
@@ -152,7 +197,12 @@ fn read_partition(
         Ok((replica, read)) => (replica, read),
         Err(data) => {
             found.urgent = true;
-            return found.parts.push(PartitionResult { part, data: *data, slice: None, is_throttled: false });
+            return found.parts.push(PartitionResult {
+                part,
+                data: *data,
+                records: None,
+                is_throttled: false,
+            });
         }
     };
     if read.needs_download {
@@ -181,8 +231,9 @@ fn read_partition(
     }
     reader.found(part, &replica);
     reader.was_read(part, offsets, read.seen_bytes, read.waits);
-    found.sources.extend(slice.as_ref().filter(|_| follower.is_none()).map(|slice| (replica, slice.length)));
-    found.parts.push(PartitionResult { part, data, slice, is_throttled: read.is_throttled });
+    let records =
+        slice.map(|slice| FoundRecords { from: request.from.max(EndOffset(slice.base.0)), slice, replica });
+    found.parts.push(PartitionResult { part, data, records, is_throttled: read.is_throttled });
 }
 
 fn read_replica(
@@ -206,6 +257,7 @@ fn read_replica(
     let read = read.map_err(|ReadError { code }| {
         let mut data = error(&place.wanted, code);
         if code == ErrorCode::CorruptMessage {
+            data.error_code = corruption_code(waiting).code();
             fx.jobs.extend(replica.quarantine_job(request.from, now.mono).map(Job::Partition));
         } else if code == ErrorCode::KafkaStorageError && request.from >= replica.local_extent().0 {
             fx.send(StorageMail::ReadFailed(replica.clone()));
@@ -387,7 +439,8 @@ pub(crate) fn response(
 ) -> Result<EncodedFrame, Malformed> {
     let mut responses: Vec<FetchableTopicResponse> = Vec::new();
     let mut files = Vec::new();
-    for PartitionResult { part, data, slice, .. } in found.parts {
+    for PartitionResult { part, data, records, .. } in found.parts {
+        let slice = records.map(|records| records.slice);
         let offsets: LogOffsets = (data.high_watermark, data.last_stable_offset, data.log_start_offset);
         // A follower that has to truncate its log gets that result until it has done so.
         let is_well = data.error_code == 0 && data.diverging_epoch.end_offset < 0;

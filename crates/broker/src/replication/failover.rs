@@ -302,7 +302,7 @@ fn a_leader_with_a_damaged_batch_is_replaced_until_it_is_repaired() {
     let length = 2 * batch + 8;
     cluster.disk(first).flip_bit(SEGMENT, length * 8).unwrap();
     let epoch = partition(&mut cluster, first).0.leader_epoch;
-    assert_eq!(read_at(&mut cluster, first, 3).0, ErrorCode::CorruptMessage as i16);
+    assert_eq!(read_at(&mut cluster, first, 3).0, ErrorCode::KafkaStorageError as i16);
     cluster.run(8_000);
     let (state, _) = partition(&mut cluster, first);
     assert_eq!((leader(&mut cluster, first), state.isr_nodes.len()), (first, 3), "{:#?}", cluster.log);

@@ -39,7 +39,7 @@ fn the_only_copy_is_reported_and_not_served() {
         for _ in 0..2 {
             for offset in [1, 6] {
                 let code = site.fetch(offset).responses[0].partitions[0].error_code;
-                assert_eq!(code, ErrorCode::CorruptMessage as i16);
+                assert_eq!(code, ErrorCode::KafkaStorageError as i16);
             }
             site.run(1_000);
             assert!(

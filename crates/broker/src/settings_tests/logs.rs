@@ -101,7 +101,9 @@ fn tombstone_is_removed(trial: &Trial) -> bool {
 }
 
 /// Whether a record of two hours is deleted, and one of half an hour is not.
+/// Only timestamps count here, so that the probe need not run for hours.
 fn expires(mut site: Site, millis: u64) -> bool {
+    site.set(ResourceKind::Broker, "", "ottla.retention.arrival.time.enable=false");
     let left = [2 * HOUR, HOUR / 2].map(|age| {
         assert_eq!(site.write_aged(age, b"", None), 0);
         site.run(millis);

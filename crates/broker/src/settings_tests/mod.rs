@@ -4,7 +4,9 @@
 //! setting, and must see it wherever the config table allows the key: in the file, and at run time.
 
 mod admission;
+mod backfills;
 mod coordinators;
+mod corrupt_reads;
 mod default_replication;
 mod deletion;
 mod disagreement;

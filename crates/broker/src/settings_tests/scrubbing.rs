@@ -74,8 +74,8 @@ fn a_corrupt_batch_that_compaction_finds_is_reported_and_not_served() {
     damage(&mut site, 1);
     site.run(2_000);
     site.fill(1, 1_000).run(70_000);
-    assert!(site.has_logged("A batch of t-0 is damaged"), "{:#?}", site.log);
-    assert_eq!(fetch_error(&mut site, 1), ErrorCode::CorruptMessage as i16);
+    assert!(findings(&site).contains("t-0 is damaged at offsets 1 to 1"), "{:#?}", site.log);
+    assert_eq!(fetch_error(&mut site, 1), ErrorCode::KafkaStorageError as i16);
 }
 
 /// Flips a bit in one of four equal batches on node 1.
@@ -117,8 +117,8 @@ fn a_corrupt_batch_that_a_follower_finds_is_not_copied_or_served() {
         site.run(30_000);
         let offset = batch.cast_signed();
         assert_eq!((site.replica(2).end.0, site.batches(0).len() as u64), (offset, batch), "{:#?}", site.log);
-        assert_eq!(fetch_error(&mut site, offset), ErrorCode::CorruptMessage as i16);
-        assert!(site.has_logged("A batch of t-0 is damaged"));
+        assert_eq!(fetch_error(&mut site, offset), ErrorCode::KafkaStorageError as i16);
+        assert!(findings(&site).contains("t-0 is damaged at offsets"));
     }
 }
 
@@ -155,7 +155,7 @@ fn a_consumer_finds_a_corrupt_header_among_the_last_batches() {
         site.create("t", &[1], "");
         fill_segments(&mut site, false);
         flip(&site, batch, bit);
-        assert_eq!(fetch_error(&mut site, offset), ErrorCode::CorruptMessage as i16, "batch {batch}");
+        assert_eq!(fetch_error(&mut site, offset), ErrorCode::KafkaStorageError as i16, "batch {batch}");
         site.run(1_000);
         assert!(findings(&site).contains("t-0 is damaged"));
     }
@@ -268,7 +268,7 @@ fn the_only_copy_serves_its_other_batches_and_is_healthy_once_retention_has_dele
     site.run(3_000);
     let faults = |site: &Site| site.node(1).unwrap().shared.health.findings().len();
     assert_eq!((site.batches(0).len(), site.batches(2).len(), faults(&site)), (1, 1, 1));
-    assert_eq!(fetch_error(&mut site, 1), ErrorCode::CorruptMessage as i16);
+    assert_eq!(fetch_error(&mut site, 1), ErrorCode::KafkaStorageError as i16);
     site.set(ResourceKind::Topic, "t", "retention.ms=1");
     site.run(3_000);
     assert_eq!(faults(&site), 0);
@@ -343,7 +343,7 @@ fn a_missing_segment_is_a_fault_right_after_the_start() {
     assert!(findings(&site).contains("t-0 is damaged"));
     assert_eq!(
         [0, 1, 2].map(|offset| fetch_error(&mut site, offset)),
-        [0, ErrorCode::CorruptMessage as i16, 0]
+        [0, ErrorCode::KafkaStorageError as i16, 0]
     );
 }
 
@@ -376,7 +376,7 @@ fn a_rotated_segment_is_written_back_and_an_emptied_one_is_not_served() {
     site.disk(1).open(SEGMENT, OpenMode::Replace).unwrap();
     site.fill(1, 1_000).run(6_000);
     assert!(findings(&site).contains("t-0 is damaged"));
-    assert_eq!(fetch_error(&mut site, 0), ErrorCode::CorruptMessage as i16);
+    assert_eq!(fetch_error(&mut site, 0), ErrorCode::KafkaStorageError as i16);
 }
 
 #[test]

@@ -149,7 +149,10 @@ fn a_corrupt_batch_that_a_share_group_finds_is_not_served_to_consumers() {
     let mut worker = Worker::new(site, "share.auto.offset.reset=earliest");
     (0..3).for_each(|_| _ = worker.after(300));
     assert!(worker.site.has_logged("A batch of t-0 is damaged"));
-    assert_eq!(worker.site.fetch(1).responses[0].partitions[0].error_code, ErrorCode::CorruptMessage as i16);
+    assert_eq!(
+        worker.site.fetch(1).responses[0].partitions[0].error_code,
+        ErrorCode::KafkaStorageError as i16
+    );
 }
 
 #[test]

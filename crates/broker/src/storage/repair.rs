@@ -15,12 +15,15 @@ use base::{BrokerId, Instant, LeaderEpoch, Now, Span, Uuid, hit, planted};
 use cluster::Image;
 use cluster::controller::{Assignment, Command, Reply};
 use replica::{Loss, Replica};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 use wire::ErrorCode;
 
 /// The interval between reports to the controller.
 const AGAIN: Span = Span::from_secs(10);
+/// A finding names this many ranges of corrupt offsets.
+const RANGES_SHOWN_MAX: usize = 5;
 
 /// Damaged partitions that have not been replaced.
 #[derive(Debug, Default)]
@@ -30,10 +33,12 @@ pub(super) struct Damage {
     open: BTreeSet<Key>,
     /// Partitions whose committed records no other broker has. This is logged once.
     unrecoverable: BTreeSet<Key>,
+    /// The corrupt offsets of open partitions, as far as they are known.
+    offsets: BTreeMap<Key, Vec<Range<i64>>>,
     /// The partitions in the current report.
     reported: Vec<Key>,
-    /// `partitions` and `unrecoverable`, as the node's health has them.
-    published: [BTreeSet<Key>; 2],
+    /// `partitions` and `unrecoverable`, as the node's health has them. `None` if the offsets have changed since.
+    published: Option<[BTreeSet<Key>; 2]>,
     /// When the next report is sent at the earliest.
     from: Instant,
 }
@@ -51,9 +56,10 @@ impl Damage {
             state.is_some_and(|state| state.is_on(own))
         };
         self.open.retain(|key| !found.replaced.contains(key));
-        let Self { partitions, open, unrecoverable, .. } = self;
+        let Self { partitions, open, unrecoverable, offsets, .. } = self;
         partitions.retain(|key| (open.contains(key) || !replicas.contains_key(key)) && is_on(key));
         open.retain(|key| partitions.contains(key));
+        offsets.retain(|key, _| open.contains(key));
         unrecoverable.retain(|key| partitions.contains(key));
         found.damaged.iter().for_each(|key| self.add(*key));
     }
@@ -67,6 +73,18 @@ impl Damage {
     fn add(&mut self, key: Key) {
         if self.partitions.insert(key) {
             self.from = Instant::ZERO;
+        }
+    }
+
+    /// ` at offsets 1 to 2, 7 to 7`, or nothing if none are known.
+    fn place_of(&self, key: Key) -> String {
+        let offsets = self.offsets.get(&key).map_or(&[][..], Vec::as_slice);
+        let shown = offsets.iter().take(RANGES_SHOWN_MAX).map(|it| format!("{} to {}", it.start, it.end - 1));
+        let shown = Vec::from_iter(shown).join(", ");
+        match offsets.len() {
+            0 => String::new(),
+            1..=RANGES_SHOWN_MAX => format!(" at offsets {shown}"),
+            all => format!(" at offsets {shown} and in {} more places", all - RANGES_SHOWN_MAX),
         }
     }
 }
@@ -85,7 +103,12 @@ impl Storage {
             );
             return self.tiers.hurry(key);
         }
-        if self.is_open(replica) && self.damage.open.insert(key) {
+        if !self.is_open(replica) {
+            return;
+        }
+        self.damage.offsets.insert(key, replica.flawed_offsets());
+        self.damage.published = None;
+        if self.damage.open.insert(key) {
             hit!(damage_found_by_a_reader);
             fx.log(Level::Error, format!("A batch of {}-{} is damaged", replica.name, replica.index));
             self.damage.add(key);
@@ -121,6 +144,7 @@ impl Storage {
             for set in [partitions, open, unrecoverable] {
                 set.remove(&key);
             }
+            self.damage.offsets.remove(&key);
         }
     }
 
@@ -251,19 +275,23 @@ impl Storage {
     /// Makes the damaged partitions findings of the node's health.
     pub(super) fn publish_damage(&mut self) {
         let Damage { partitions, unrecoverable, published, .. } = &mut self.damage;
-        if [&*partitions, &*unrecoverable] == published.each_ref() {
+        if Some([&*partitions, &*unrecoverable]) == published.as_ref().map(<[_; 2]>::each_ref) {
             return;
         }
-        *published = [partitions.clone(), unrecoverable.clone()];
+        *published = Some([partitions.clone(), unrecoverable.clone()]);
         let finding = |key: &Key| match (self.name_of(*key), self.damage.unrecoverable.contains(key)) {
             (name, true) => Finding::fault(
                 format!(
-                    "{name} is damaged, and no other replica is known to have all of its committed records"
+                    "{name} is damaged{}, and no other replica is known to have all of its committed records",
+                    self.damage.place_of(*key)
                 ),
                 self.remedy(*key),
             ),
             (name, false) => Finding::warning(
-                format!("{name} is damaged, and waits to be copied from another replica"),
+                format!(
+                    "{name} is damaged{}, and waits to be copied from another replica",
+                    self.damage.place_of(*key)
+                ),
                 "Check the disk",
             ),
         };

@@ -152,7 +152,7 @@ async fn print(
     let printed = tokio::select! {
         biased;
         interrupted = signals.next() => Err(interrupted),
-        printed = print_records(consumer, count, false, print) => printed,
+        printed = print_records(consumer, count, None, print) => printed,
         ended = time_out(consumer, &printed_one, idle) => ended,
     };
     note(&format!("Processed a total of {total} messages"));

@@ -19,6 +19,8 @@ const PAUSE: Span = Span::from_millis(100);
 /// The acknowledgement for offsets without a record, and the epoch that ends a session or a membership.
 const GAP: i8 = 0;
 const LAST_EPOCH: i32 = -1;
+/// The time that another replica gets to take over from one with a corrupt batch.
+const STORAGE_PATIENCE: base::Span = base::Span::from_secs(30);
 
 /// A topic's id, and a partition.
 type Part = (Uuid, i32);
@@ -71,6 +73,8 @@ pub struct ShareConsumer {
     places: BTreeMap<Part, (Str, i32)>,
     sessions: BTreeMap<i32, Session>,
     polls: usize,
+    /// When the polls began to fail with a storage error.
+    storage_fails_since: Option<Instant>,
 }
 
 impl ShareConsumer {
@@ -91,16 +95,21 @@ impl ShareConsumer {
             places: BTreeMap::new(),
             sessions: BTreeMap::new(),
             polls: 0,
+            storage_fails_since: None,
         }
     }
 
     /// Acquires up to `max` records, or returns none after a short wait.
     ///
     /// # Errors
-    /// What another poll will not cure, such as a missing permission or a group of another type.
+    /// What another poll will not cure, such as a missing permission, a group of another type, or a lasting storage error.
     pub async fn poll(&mut self, max: usize) -> Result<Vec<SharedRecord>, AdminError> {
-        match self.try_poll(max).await {
-            Err(error) if is_temporary(error.code()) => {
+        let (outcome, now) = (self.try_poll(max).await, self.admin.transport().now());
+        let is_storage_error = outcome.as_ref().is_err_and(|it| it.code() == ErrorCode::KafkaStorageError);
+        self.storage_fails_since = is_storage_error.then(|| self.storage_fails_since.unwrap_or(now));
+        let is_lasting = self.storage_fails_since.is_some_and(|since| now.since(since) > STORAGE_PATIENCE);
+        match outcome {
+            Err(error) if is_temporary(error.code()) && !is_lasting => {
                 self.places.clear();
                 self.admin.transport().refresh();
                 self.admin.transport().sleep(PAUSE).await;

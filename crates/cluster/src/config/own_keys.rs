@@ -23,6 +23,9 @@ pub(super) const VALIDATION_KEY: &str = "ottla.compression.validation.enable";
 /// The key that switches direct writes off.
 pub(super) const DIRECT_WRITES_KEY: &str = "ottla.direct.writes.enable";
 
+/// The key that makes retention go by timestamps alone.
+pub(super) const RETENTION_ARRIVAL_KEY: &str = "ottla.retention.arrival.time.enable";
+
 /// The key with the size up to which a batch may have any compression ratio.
 pub(super) const RATIO_CHECK_KEY: &str = "ottla.compression.ratio.check.bytes";
 
@@ -112,6 +115,17 @@ pub(super) const OWN_KEYS: &[ConfigKey] = &[
         None,
         Effect::Used(
             "The decompressed size above which a batch may expand at most 500 times, if the broker needs all of it in memory: for compaction, schema validation or another codec.",
+        ),
+    ),
+    row(
+        RETENTION_ARRIVAL_KEY,
+        Kind::Boolean,
+        Some("true"),
+        Valid::Any,
+        Update::Dynamic,
+        None,
+        Effect::Used(
+            "Whether `retention.ms` also counts from the arrival of records, so that those with old timestamps are kept as long as others. With `false`, only timestamps count, as in Kafka.",
         ),
     ),
     row(

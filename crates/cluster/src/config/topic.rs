@@ -3,7 +3,7 @@
 use super::key::items;
 use super::layers::{Layers, Overrides};
 use super::mirror::{Cuts, MIRROR_PROMOTED_KEY, Mirroring, follows_log_start};
-use super::own_keys::{DIRECT_WRITES_KEY, RATIO_CHECK_KEY, VALIDATION_KEY};
+use super::own_keys::{DIRECT_WRITES_KEY, RATIO_CHECK_KEY, RETENTION_ARRIVAL_KEY, VALIDATION_KEY};
 use super::schemas::SchemaChecks;
 use super::throttle::{FOLLOWER_THROTTLED_KEY, LEADER_THROTTLED_KEY, Throttled};
 use super::tiering::Tiering;
@@ -85,6 +85,8 @@ pub struct TopicConfig {
     pub min_isr: MinIsr,
     /// How long records are kept; `None` for ever.
     pub retention: Option<Span>,
+    /// Whether that time also counts from their arrival, and not only from their timestamps.
+    pub retention_counts_arrival: bool,
     /// How many bytes of a partition are kept; `None` for all.
     pub retention_bytes: Option<u64>,
     /// The size at which a segment is closed.
@@ -147,6 +149,10 @@ impl TopicConfig {
             writes_directly: !get.broker_text(DIRECT_WRITES_KEY).trim().eq_ignore_ascii_case("false"),
             min_isr: layers.min_isr(topic).unwrap_or(MinIsr::Fixed(1)),
             retention: get.limit("retention.ms").filter(|_| !follows_log_start(topic)),
+            retention_counts_arrival: !get
+                .broker_text(RETENTION_ARRIVAL_KEY)
+                .trim()
+                .eq_ignore_ascii_case("false"),
             retention_bytes: u64::try_from(get.number("retention.bytes"))
                 .ok()
                 .filter(|_| !follows_log_start(topic)),

@@ -12,7 +12,7 @@ use tier::Facts;
 /// A filling disk has room for at least so many active segments, and for `SEGMENTS_PER_REPLICA` of each replica.
 const SEGMENTS_PER_DISK: u64 = 20;
 const SEGMENTS_PER_REPLICA: u64 = 4;
-/// The largest segment that a crowded disk leaves open.
+/// A disk that is almost full leaves segments open up to this size, unless it is tiny.
 const CROWDED_SEGMENT_BYTES: u64 = 1 << 20;
 
 /// How full the replica's disk is.
@@ -32,10 +32,14 @@ impl Pressure {
     #[must_use]
     pub fn of(room: Room, free_percent: u64, replicas: u64) -> Self {
         let share = room.total / replicas.max(1);
+        let filling = (share / SEGMENTS_PER_REPLICA).min(room.total / SEGMENTS_PER_DISK).max(1);
         if room.percent() < free_percent {
-            Self::Crowded((share / SEGMENTS_PER_DISK).clamp(1, CROWDED_SEGMENT_BYTES))
+            // Other data may keep the disk crowded for ever, so segments are only as small as the space that is left demands.
+            let left = room.free.saturating_sub(seglog::dir::full_below(room.total)) / replicas.max(1);
+            let least = (share / SEGMENTS_PER_DISK).clamp(1, CROWDED_SEGMENT_BYTES);
+            Self::Crowded((left / SEGMENTS_PER_REPLICA).min(filling).max(least))
         } else if room.free < room.total / 2 && free_percent > 0 {
-            Self::Filling((share / SEGMENTS_PER_REPLICA).min(room.total / SEGMENTS_PER_DISK).max(1))
+            Self::Filling(filling)
         } else {
             Self::None
         }
@@ -68,9 +72,10 @@ impl Replica {
             facts.lag_bytes += if planted!(T1) { uploaded } else { 0 };
             let total = facts.lag_bytes;
             let retention = Limit { time: config.retention, bytes: config.retention_bytes };
-            facts.expired_to = Some(self.expired_to(from, (retention, total), now))
-                .filter(|to| *to > from)
-                .unwrap_or_default();
+            facts.expired_to =
+                Some(self.expired_by(from, (retention, total), config.retention_counts_arrival, now))
+                    .filter(|to| *to > from)
+                    .unwrap_or_default();
             let closed = self.inner().log.active_base();
             let lagged = if is_prompt(&config, pressure) {
                 closed
@@ -96,11 +101,21 @@ impl Replica {
         (!inner.role.is_gone()).then(|| inner.log.candidate_at(offset, now.wall).ok())?
     }
 
-    /// The end of the segments from an offset on that a limit does not keep. `total` are the bytes from there on.
-    fn expired_to(&self, mut from: EndOffset, (limit, mut total): (Limit, u64), now: Now) -> EndOffset {
-        let high_watermark = self.inner().high_watermark().0;
-        let limits =
-            Limits { time: limit.time, bytes: limit.bytes, start: i64::MIN, high_watermark, now: now.wall };
+    /// The end of the segments from an offset on that a limit does not keep. `total` are the bytes from there on. It only moves
+    /// them to the store, so their timestamps decide.
+    fn expired_to(&self, from: EndOffset, limit: (Limit, u64), now: Now) -> EndOffset {
+        self.expired_by(from, limit, false, now)
+    }
+
+    fn expired_by(
+        &self,
+        mut from: EndOffset,
+        (limit, mut total): (Limit, u64),
+        counts_arrival: bool,
+        now: Now,
+    ) -> EndOffset {
+        let (Limit { time, bytes }, high_watermark) = (limit, self.inner().high_watermark().0);
+        let limits = Limits { time, counts_arrival, bytes, start: i64::MIN, high_watermark, now: now.wall };
         while limit != Limit::default()
             && let Some(segment) = self.segment_with(from, now).filter(|segment| segment.end > from.0)
             && may_delete(&segment, total, &limits)

@@ -99,6 +99,8 @@ impl Replica {
         }
         let Collected { batches, mut aborted, end, youngest } = collected;
         let batches = bytes::Bytes::from_owner(batches);
+        let youngest =
+            if planted!(T63) { youngest } else { youngest.max(self.inner().log.arrival_before(end)) };
         aborted.retain(|it| it.marker.0 < end.0 || !planted!(T8));
         let mut next = if from > tail.end { Tail::at(from) } else { tail.clone() };
         self.advance(&mut next, (&batches, end), (now, expiration));

@@ -3,6 +3,7 @@
 //! Kafka's files (`meta.properties`, the offset checkpoints, the clean-shutdown marker) are read and written
 //! for Kafka's tools and for moving in and out; what recovery relies on are our own flush points.
 
+mod arrivals;
 mod canary;
 mod fence;
 mod foreign;
@@ -19,6 +20,7 @@ mod settle;
 mod tests;
 mod track;
 
+pub(crate) use arrivals::StoredArrival;
 pub use foreign::find_kafka_file;
 pub(crate) use gaps::GapRule;
 pub use journal::{JOURNAL_BYTES, JournalFault, JournalPlan};
@@ -70,6 +72,7 @@ pub struct LogDir {
     journal: Mutex<journal::Journal>,
     /// How far each log has been compacted.
     cleaned: Mutex<Offsets>,
+    arrivals: Mutex<arrivals::ArrivalTimes>,
     imported: Imported,
     /// Apache Kafka has written here before.
     was_kafkas: bool,
@@ -154,6 +157,7 @@ impl LogDir {
         if format.is_none() {
             write_format(&*disk, version, was_kafkas)?;
         }
+        let arrivals = arrivals::ArrivalTimes::open(&*disk, &points)?;
         let dir = Self {
             disk,
             boot: boot.into(),
@@ -167,6 +171,7 @@ impl LogDir {
             points: Mutex::new(points),
             journal: Mutex::default(),
             cleaned: Mutex::new(cleaned),
+            arrivals: Mutex::new(arrivals),
             imported,
             was_kafkas,
             is_beside_kafkas: AtomicBool::new(false),

@@ -169,6 +169,11 @@ impl FlushPoints {
         Ok(decode(&content).map(|(recorded, _)| recorded).unwrap_or_default())
     }
 
+    /// The flush points of all partitions.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (PartitionKey, FlushPoint)> {
+        self.recorded.iter().map(|(key, point)| (*key, *point))
+    }
+
     /// The flush point of a partition.
     pub(crate) fn get(&self, key: PartitionKey) -> Option<FlushPoint> {
         self.recorded.get(&key).copied()

@@ -11,6 +11,7 @@ mod handles;
 mod mem;
 mod path;
 mod real;
+mod residency;
 mod syncfs;
 
 #[cfg(test)]

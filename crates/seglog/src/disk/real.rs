@@ -2,23 +2,20 @@
 
 use super::ballast::{self, with_space};
 use super::{
-    DirEntry, Disk, DiskError, DiskErrorKind, DiskFile, OpenMode, Operation, Resource, Space, path, syncfs,
+    DirEntry, Disk, DiskError, DiskErrorKind, DiskFile, OpenMode, Operation, Resource, Space, path,
+    residency, syncfs,
 };
 use crate::names::META_PROPERTIES;
 use base::Timestamp;
 use rustix::fs::{self, Advice, AtFlags, Dir, FallocateFlags, FileType, FlockOperation, Mode, OFlags};
-use rustix::io::{Errno, ReadWriteFlags, preadv2, retry_on_intr};
-use std::io::{IoSlice, IoSliceMut};
+use rustix::io::{Errno, retry_on_intr};
+use std::io::IoSlice;
 use std::num::NonZeroU64;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// The kernel reads ahead, and forgets, in pieces of about this size.
-const PROBE_BYTES: usize = 128 << 10;
-/// The smallest unit of the page cache.
-const PAGE_BYTES: u64 = 4096;
 /// Most slices that one vectored write may have on Linux.
 const IOV_MAX: usize = 1024;
 /// Direct I/O needs positions, lengths and buffers that are multiples of the device's block size.
@@ -326,16 +323,7 @@ impl DiskFile for RealFile {
     }
 
     fn is_cached(&self, at: u64, length: u64) -> bool {
-        let Some(last) = length.checked_sub(1).map(|last| at + last) else { return true };
-        let mut byte = [0];
-        let mut there = |position| {
-            let read =
-                preadv2(&self.file, &mut [IoSliceMut::new(&mut byte)], position, ReadWriteFlags::NOWAIT);
-            // Other errors are reported by the read itself.
-            !matches!(read, Err(Errno::AGAIN))
-        };
-        let last_page = last - last % PAGE_BYTES;
-        (at..last_page).step_by(PROBE_BYTES).chain([last]).all(&mut there)
+        residency::is_cached(self.file.as_fd(), at, length)
     }
 
     fn read_ahead(&self, at: u64, length: u64) {

@@ -239,6 +239,7 @@ impl Log {
         if let Some(last) = headers.last() {
             self.end = last.end_offset();
         }
+        self.arrivals.note(self.active.base, self.end.0, now.wall);
         self.note_appended(position, batches, headers, now);
         Ok(bytes)
     }

@@ -26,6 +26,8 @@ pub struct LogConfig {
     pub timestamp_type: TimestampType,
     /// `retention.ms`; `None` for no limit.
     pub retention_time: Option<Span>,
+    /// `ottla.retention.arrival.time.enable`.
+    pub retention_counts_arrival: bool,
     /// `retention.bytes`; `None` for no limit.
     pub retention_bytes: Option<u64>,
     /// `cleanup.policy` contains `delete`.
@@ -63,6 +65,7 @@ impl Default for LogConfig {
             message_bytes_max: (1 << 20) + 12,
             timestamp_type: TimestampType::CreateTime,
             retention_time: Some(Span::from_secs(7 * 24 * 3600)),
+            retention_counts_arrival: true,
             retention_bytes: None,
             deletes: true,
             compacts: false,

@@ -5,6 +5,7 @@
 //! returned as jobs. The high watermark is not kept here; callers pass the offset up to which readers may see.
 
 mod append;
+mod arrivals;
 mod audit;
 mod checkpoint;
 mod claim;
@@ -116,6 +117,7 @@ pub struct Log {
     checkpoint: CheckpointState,
     compact: CompactState,
     untimed: untimed::UntimedIndexes,
+    arrivals: arrivals::Arrivals,
     flaws: Vec<Flaw>,
     /// The tier that has the records before the start.
     tier: Option<base::Uuid>,

@@ -162,6 +162,7 @@ impl Log {
         }
         log.load_epochs(&epochs)?;
         log.check_last_epoch(point.unwrap_or_default())?;
+        log.load_arrivals(now.wall);
         if listing.has_quarantine {
             log.load_flaws()?;
         }

@@ -64,7 +64,13 @@ impl Log {
     /// True if some offsets of the log are known to be damaged.
     #[must_use]
     pub fn has_flaws(&self) -> bool {
-        self.flaws.iter().any(|flaw| flaw.offsets.end > self.start.0 && flaw.offsets.start < self.end.0)
+        self.flawed_offsets().next().is_some()
+    }
+
+    /// Those offsets, in the order in which they were found.
+    pub fn flawed_offsets(&self) -> impl Iterator<Item = Range<i64>> {
+        let offsets = self.flaws.iter().map(|flaw| flaw.offsets.clone());
+        offsets.filter(|offsets| offsets.end > self.start.0 && offsets.start < self.end.0)
     }
 
     /// Adds a flaw. False if it was known. Waits for the device.

@@ -23,13 +23,14 @@ pub struct ReadSlice {
     pub end: SliceEnd,
     /// The first batch has no records.
     pub begins_empty: bool,
-    /// For [`ReadSlice::check_headers`]. `None` if the slice needs no check.
+    /// For [`ReadSlice::checked_length`]. `None` if the batches were just appended, or just checked in memory.
     pub unchecked: Option<Unchecked>,
 }
 
-/// The end of a slice's segment.
+/// The bounds of a slice's segment.
 #[derive(Clone, Copy, Debug)]
 pub struct Unchecked {
+    pub(super) segment: i64,
     pub(super) size: u64,
     pub(super) until: i64,
     pub(super) last_epoch: i32,
@@ -101,7 +102,7 @@ impl Log {
         }
     }
 
-    /// Makes reads check the headers of the last batches too, unless they were just appended.
+    /// Makes reads check the last batches too, unless they were just appended.
     pub fn expire_recent(&mut self, now: Instant) {
         self.active.recent.expire(now);
     }
@@ -216,7 +217,8 @@ fn read_segment(segment: &Segment, wanted: &Wanted, covers: bool) -> Result<Foun
         base: LastOffset(first.base_offset),
         end: if length < available { SliceEnd::Limit } else { SliceEnd::CaughtUp },
         begins_empty: first.bytes == HEADER_BYTES as u64,
-        unchecked: (first.header.is_some() && length > first.bytes).then_some(Unchecked {
+        unchecked: (!segment.recent.is_trusted(first.position)).then_some(Unchecked {
+            segment: segment.base,
             size: segment.size,
             until: wanted.until,
             last_epoch: wanted.last_epoch,

@@ -445,6 +445,7 @@ impl<'d> Recovery<'d> {
             indexed: Indexed::default(),
             compact: CompactState::new(cleaned.min(end).0),
             untimed: super::untimed::UntimedIndexes::default(),
+            arrivals: super::arrivals::Arrivals::default(),
             flaws: Vec::new(),
             tier: None,
             are_ends_checked: false,

@@ -87,7 +87,9 @@ impl Log {
             opened.and_then(|()| Self::open(&target, &self.name, self.key.topic, self.config.clone(), now));
         let checked = opened.and_then(|(log, _)| match (log.start, log.end) == (self.start, self.end) {
             // Recovery would forget which of the ended transactions are not replicated yet.
-            true => Ok(Some(Self { producers: self.producers.clone(), ..log })),
+            true => {
+                Ok(Some(Self { producers: self.producers.clone(), arrivals: self.arrivals.clone(), ..log }))
+            }
             false => Err(OpenLogError::Damaged(LogDamage::Short { end: log.end, flushed: self.end })),
         });
         checked.inspect_err(|_| _ = disk.rename(&self.path, &copy.path))

@@ -53,6 +53,8 @@ pub struct Candidate {
     pub bytes: u64,
     /// When its youngest record was written, according to plausible timestamps.
     pub youngest: Timestamp,
+    /// When its last record arrived; [`Timestamp::NONE`] if that was not stored.
+    pub arrived: Timestamp,
     /// It is still written to.
     pub is_active: bool,
 }
@@ -62,6 +64,8 @@ pub struct Candidate {
 pub struct Limits {
     /// The age at which a segment goes.
     pub time: Option<Span>,
+    /// Its arrival has to be that long ago too.
+    pub counts_arrival: bool,
     /// The size that has to remain.
     pub bytes: Option<u64>,
     /// Segments before this offset go in any case.
@@ -80,7 +84,8 @@ pub fn may_delete(candidate: &Candidate, total: u64, limits: &Limits) -> bool {
         return false;
     }
     let before_start = !candidate.is_active && candidate.end <= limits.start;
-    let too_old = limits.time.is_some_and(|limit| limits.now.since(candidate.youngest) > limit);
+    let arrived = if limits.counts_arrival && !planted!(B50) { candidate.arrived } else { Timestamp::NONE };
+    let too_old = limits.time.is_some_and(|limit| limits.now.since(candidate.youngest.max(arrived)) > limit);
     let too_much = limits.bytes.is_some_and(|limit| total.saturating_sub(candidate.bytes) >= limit);
     before_start || too_old || too_much
 }
@@ -107,6 +112,7 @@ impl Log {
     ) -> Result<Option<DeleteJob>, ReadError> {
         let limits = Limits {
             time: self.config.retention_time.filter(|_| self.config.deletes),
+            counts_arrival: self.config.retention_counts_arrival,
             bytes: self.config.retention_bytes.filter(|_| self.config.deletes),
             start: self.start.0,
             high_watermark: high_watermark.min(self.end).0,
@@ -238,7 +244,7 @@ impl Log {
         // The time entries were compared with the log when the segment was opened (rule B7).
         let summary = self.summary(base)?;
         let youngest = self.youngest_as_of(now, base, &summary);
-        Ok(Candidate { end, bytes: summary.size, youngest, is_active })
+        Ok(Candidate { end, bytes: summary.size, youngest, arrived: self.arrival_as_of(end, now), is_active })
     }
 }
 

@@ -387,7 +387,15 @@ impl Writer {
             None => &manifest.entries,
         };
         let (time, bytes) = (config.retention, config.retention_bytes);
-        let limits = Limits { time, bytes, start: point.start.0, high_watermark: i64::MAX, now: now.wall };
+        let counts_arrival = config.retention_counts_arrival;
+        let limits = Limits {
+            time,
+            counts_arrival,
+            bytes,
+            start: point.start.0,
+            high_watermark: i64::MAX,
+            now: now.wall,
+        };
         let (mut total, mut start) = (manifest.bytes() + facts.lag_bytes, point.start);
         for entry in after(front, manifest.start) {
             if !may_delete(&entry.candidate(now.wall), total, &limits) {

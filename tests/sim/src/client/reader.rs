@@ -196,7 +196,7 @@ impl Client {
         let is_at_end = records.is_empty() && (!history.has_tier || reader.next >= part.high_watermark);
         reader.note_end(part, is_at_end, is_refused);
         if code != 0 {
-            reader.note_error(is_refused && code == ErrorCode::CorruptMessage.code());
+            reader.note_error(is_refused && code == ErrorCode::KafkaStorageError.code());
             return Ok(());
         }
         let mut moved = false;

@@ -21,7 +21,6 @@ const FETCH_ERRORS: &[ErrorCode] = &[
     ErrorCode::UnknownTopicOrPartition,
     ErrorCode::UnknownTopicId,
     ErrorCode::TopicAuthorizationFailed,
-    ErrorCode::CorruptMessage,
 ];
 
 const OPEN: i32 = 0;

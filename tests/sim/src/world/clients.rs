@@ -52,6 +52,7 @@ impl World {
                     if read < buffer.len() {
                         return Err("a reply promises bytes that its file does not have".into());
                     }
+                    self.check_sent_batches(&buffer)?;
                     frame.extend_from_slice(&buffer);
                 }
             }

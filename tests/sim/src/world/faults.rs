@@ -2,11 +2,14 @@
 
 use super::{Event, SLOW, World};
 use crate::history::base_name;
-use base::{BrokerId, PartitionIndex, Span};
+use base::{BrokerId, Instant, PartitionIndex, Span};
 use seglog::disk::{Disk, Fault, OpenMode, Operation};
+use wire::record::{Batch, BatchError, parse_batches};
 
 /// What of a batch's header no checksum covers, in Kafka's format: its base offset and its leader epoch.
 const UNCOVERED: [std::ops::Range<u64>; 2] = [0..8, 12..16];
+/// The time from the check of a response to its sending, at most.
+const CHECKED_WITHIN: Span = Span::from_millis(100);
 
 /// What does not rot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,6 +27,7 @@ pub(super) struct Flip {
     bit: u64,
     /// The byte before that.
     sound: u8,
+    at: Instant,
 }
 
 impl World {
@@ -199,8 +203,22 @@ impl World {
             // Everything else is derived from the log: its damage must not show.
             self.history.damage((topic.to_owned(), index));
             let sound = content[usize::try_from(at).unwrap_or(0)];
-            self.flips.push(Flip { partition: (topic.to_owned(), index), path, bit, sound });
+            self.flips.push(Flip { partition: (topic.to_owned(), index), path, bit, sound, at: self.now });
         }
+    }
+
+    /// No node sends a batch with a wrong CRC, unless the bit has flipped since the job that checked it.
+    pub(super) fn check_sent_batches(&self, batches: &[u8]) -> Result<(), String> {
+        let is_corrupt = |batch: Result<Batch<'_>, _>| match batch {
+            Ok(batch) => batch.check_crc().is_err(),
+            // The last batch may be cut off.
+            Err(error) => !matches!(error, BatchError::Truncated { .. }),
+        };
+        let has_just_flipped = self.flips.last().is_some_and(|flip| self.now.since(flip.at) < CHECKED_WITHIN);
+        if !has_just_flipped && parse_batches(batches).any(is_corrupt) {
+            return Err("a node sends a corrupt batch".into());
+        }
+        Ok(())
     }
 
     /// A damaged replica that cannot be opened stays offline if all others have left the in-sync replicas since. The operator then
@@ -282,7 +300,7 @@ impl World {
 /// True if a batch's checksum or length detects a change of this byte.
 pub(super) fn is_covered(log: &[u8], at: u64) -> bool {
     let mut position = 0;
-    for batch in wire::record::parse_batches(log).map_while(Result::ok) {
+    for batch in parse_batches(log).map_while(Result::ok) {
         let bytes = batch.header().total_bytes();
         if at < position + bytes {
             return UNCOVERED.iter().all(|range| !range.contains(&(at - position)));

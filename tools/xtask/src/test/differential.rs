@@ -12,6 +12,8 @@ use crate::shell;
 const FREQUENT_CLEANUP: [&str; 2] = ["log.cleaner.backoff.ms=200", "log.retention.check.interval.ms=200"];
 /// By default, Kafka applies no retention for 30 s, and clears 128 MiB of memory for each compaction.
 const ONLY_KAFKA: [&str; 2] = ["log.initial.task.delay.ms=0", "log.cleaner.dedupe.buffer.size=4194304"];
+/// The histories expire records that are hours old by their timestamps, and have just arrived.
+const ONLY_OTTLA: &str = "ottla.retention.arrival.time.enable=false";
 const CLIENT_SETTINGS: &str = include_str!("../../../../crates/cli/tests/rust_client/broker.properties");
 
 pub(super) fn run() -> Result<(), String> {
@@ -23,7 +25,7 @@ pub(super) fn histories(count: u64) -> Result<(), String> {
     let python = environment("differential")?;
     let mut settings = script::settings()?;
     settings.extend(FREQUENT_CLEANUP.map(str::to_owned));
-    let node = Node::start_with("differential", settings.clone())?;
+    let node = Node::start_with("differential", [&settings[..], &[ONLY_OTTLA.to_owned()]].concat())?;
     settings.extend(ONLY_KAFKA.map(str::to_owned));
     let kafka = Kafka::start("differential-kafka", &settings)?;
     let first = super::seeds::seed()?.unwrap_or(1);

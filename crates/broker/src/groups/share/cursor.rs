@@ -177,7 +177,7 @@ impl<'a> Cursor<'a> {
     /// Has the damage quarantined and reported.
     fn corrupt(&self, fx: &mut Effects) -> ErrorCode {
         fx.jobs.extend(self.replica.quarantine_job(self.request.from, self.now).map(Job::Partition));
-        ErrorCode::CorruptMessage
+        ErrorCode::KafkaStorageError
     }
 
     fn next_in_chunk(&mut self) -> Result<Found, BatchError> {
@@ -232,7 +232,8 @@ impl<'a> Cursor<'a> {
         if look_up.is_some() || cold.is_some() {
             let ranges = cold.map(|it| (it.file.clone(), it.position, it.length)).into_iter().collect();
             let look_ups = look_up.map(|look_up| (self.replica.clone(), look_up)).into_iter().collect();
-            fx.jobs.push(Job::Prefetch(Prefetch { reader: self.number, number: 0, ranges, look_ups }));
+            let (reader, unchecked) = (self.number, Vec::new());
+            fx.jobs.push(Job::Prefetch(Prefetch { reader, number: 0, ranges, unchecked, look_ups }));
             self.reading.is_prefetching = true;
             return Ok(false);
         }

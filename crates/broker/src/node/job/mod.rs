@@ -39,9 +39,9 @@ use cluster::Image;
 use quorum::{Persist, SnapshotPoint};
 use replica::scan::ScanError;
 use replica::{Replica, Truncation};
-use seglog::LookUp;
 use seglog::dir::RemoveDirJob;
 use seglog::disk::{DiskError, DiskFile};
+use seglog::{LookUp, ReadError, ReadSlice};
 use std::sync::Arc;
 use wire::ErrorCode;
 use wire::list_offsets::{ListOffsetsRequest, ListOffsetsResponse};
@@ -78,7 +78,7 @@ pub struct Search {
 /// A range of a file that may not be in the page cache: position and length.
 pub(crate) type ColdRange = (Arc<dyn DiskFile>, u64, u64);
 
-/// Records to read into the page cache before a fetch response is sent.
+/// Records to read into the page cache, and to check, before a fetch response is sent.
 #[derive(Debug)]
 pub struct Prefetch {
     /// Whose.
@@ -86,6 +86,8 @@ pub struct Prefetch {
     /// The number of the response.
     pub(crate) number: u64,
     pub(crate) ranges: Vec<ColdRange>,
+    /// Their check reads them, so they are not among the ranges.
+    pub(crate) unchecked: Vec<ReadSlice>,
     /// Offsets to look up in partitions.
     pub(crate) look_ups: Vec<(Arc<Replica>, LookUp)>,
 }
@@ -100,8 +102,10 @@ impl Prefetch {
             // The device starts on all ranges before the first one is waited for.
             file.read_ahead(*at, *length);
         }
+        self.unchecked.iter().for_each(|slice| slice.file.read_ahead(slice.position, slice.length));
         self.ranges.iter().for_each(|(file, at, length)| file.prefetch(*at, *length));
-        JobDone::Prefetched { reader: self.reader, number: self.number }
+        let checked = self.unchecked.iter().map(ReadSlice::checked_length).collect();
+        JobDone::Prefetched { reader: self.reader, number: self.number, checked }
     }
 }
 
@@ -230,6 +234,8 @@ pub enum JobDone {
         reader: u64,
         /// The number of the response.
         number: u64,
+        /// How many bytes of each unchecked slice may be sent.
+        checked: Vec<Result<u64, ReadError>>,
     },
     /// Of [`Job::Search`].
     Searched(Box<Search>),

@@ -23,8 +23,12 @@ pub struct Retained {
 
 impl ApplyRetention {
     pub(crate) fn run(&self) -> Retained {
-        let mut retained = Retained::default();
+        let (mut retained, mut dirs) = (Retained::default(), Vec::new());
         for replica in self.replicas.values() {
+            let dir = replica.dir();
+            if !dirs.iter().any(|known| Arc::ptr_eq(known, &dir)) {
+                dirs.push(dir);
+            }
             match replica.apply_retention(self.now) {
                 Ok(true) => retained.moved.push(replica.clone()),
                 Ok(false) => {}
@@ -33,6 +37,11 @@ impl ApplyRetention {
                     retained.lines.push(LogLine { level: Level::Error, text });
                 }
             }
+        }
+        // On a full disk, the next pass tries again.
+        for error in dirs.iter().filter_map(|dir| dir.save_arrivals().err()).filter(|it| !it.is_retriable()) {
+            let text = format!("The arrival times of records cannot be stored: {error}");
+            retained.lines.push(LogLine { level: Level::Error, text });
         }
         retained
     }

@@ -293,7 +293,7 @@ fn a_corrupt_batch_that_an_upload_finds_is_not_served() {
     site.set(ResourceKind::Topic, "t", "remote.log.copy.disable=false");
     site.run(3_000);
     let codes = [0, 1, 2].map(|offset| ErrorCode::from_code(site.poll(offset).error_code));
-    assert_eq!(codes, [ErrorCode::None, ErrorCode::CorruptMessage, ErrorCode::None]);
+    assert_eq!(codes, [ErrorCode::None, ErrorCode::KafkaStorageError, ErrorCode::None]);
 }
 
 #[test]
@@ -310,7 +310,7 @@ fn an_upload_skips_no_records_after_a_raised_base_offset_at_the_end_of_a_segment
     assert!(site.usage(1).tier_end <= offset && site.has_logged("A batch of t-0 is damaged"));
     assert!(site.node(1).unwrap().view().replicas.values().any(|it| it.has_flaws()), "{:#?}", site.log);
     let codes = [0, offset - 1, offset].map(|at| ErrorCode::from_code(site.poll(at).error_code));
-    assert_eq!(codes, [ErrorCode::None, ErrorCode::None, ErrorCode::CorruptMessage]);
+    assert_eq!(codes, [ErrorCode::None, ErrorCode::None, ErrorCode::KafkaStorageError]);
 }
 
 #[test]
@@ -323,7 +323,7 @@ fn later_damage_does_not_keep_an_upload_from_quarantining_a_batch() {
     site.set(ResourceKind::Broker, "", "ottla.remote.upload.interval.ms=500");
     site.set(ResourceKind::Topic, "t", "remote.log.copy.disable=false");
     site.run(3_000);
-    assert_eq!(ErrorCode::from_code(site.poll(1).error_code), ErrorCode::CorruptMessage);
+    assert_eq!(ErrorCode::from_code(site.poll(1).error_code), ErrorCode::KafkaStorageError);
 }
 
 #[test]

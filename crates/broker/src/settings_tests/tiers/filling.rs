@@ -111,6 +111,21 @@ fn a_filling_disk_drops_uploaded_segments_and_keeps_the_others() {
 }
 
 #[test]
+fn a_disk_that_other_data_keeps_above_its_limit_causes_no_tiny_segments() {
+    let mut site = tiered(1, &[1], &format!("{TIERED} segment.ms=600000"));
+    let ballast = site.disk(1).open("other-data", seglog::disk::OpenMode::Create).unwrap();
+    ballast.truncate(300 << 20).unwrap();
+    site.leave_free(55 << 20);
+    let tier_ends: std::collections::BTreeSet<_> = (0..40)
+        .map(|_| {
+            site.fill(1, 600_000).run(2_000);
+            site.usage(1).tier_end
+        })
+        .collect();
+    assert!((2..=6).contains(&tier_ends.len()) && site.usage(1).local_start > 0, "{tier_ends:?}");
+}
+
+#[test]
 fn a_hanging_upload_becomes_a_fault_when_the_disk_is_crowded() {
     let mut site = tiered(1, &[1], TIERED);
     site.stream(10).leave_free(100 << 20);

@@ -254,7 +254,7 @@ impl Site {
         if part.error_code == 0 { Ok(part.offset) } else { Err(ErrorCode::from_code(part.error_code)) }
     }
 
-    fn offset(&mut self, timestamp: i64) -> Result<i64, ErrorCode> {
+    pub(super) fn offset(&mut self, timestamp: i64) -> Result<i64, ErrorCode> {
         self.offset_in(9, timestamp)
     }
 }

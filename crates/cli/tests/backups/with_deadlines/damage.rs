@@ -73,7 +73,8 @@ fn no_reader_takes_a_corrupt_base_offset_for_a_gap() {
     let check = |(topic, batch, _): (&str, usize, i64)| {
         let create = format!("backup create {topic} --topic {topic} -b {} --timeout 2", east.address);
         site.says(&create, 4, &format!("{topic}-0 cannot be read"));
-        let (exit, said) = east.run(&format!("consume {topic} -o beginning -e -f <%o=%k>"), "");
+        let (exit, said) =
+            site.run(&format!("consume {topic} -o beginning -e -b {} --timeout 2 -f <%o=%k>", east.address));
         let is_in_place = |number| said.contains(&format!("<{number}={number}>"));
         assert!(exit != 0 && (0..batch * 10).all(is_in_place), "{said}");
         assert!(said.matches('=').count() == batch * 10, "{said}");
@@ -81,4 +82,21 @@ fn no_reader_takes_a_corrupt_base_offset_for_a_gap() {
         east.says("doctor", 4, &format!("{topic}-0"));
     };
     std::thread::scope(|scope| cases.into_iter().for_each(|case| drop(scope.spawn(move || check(case)))));
+}
+
+#[test]
+#[expect(clippy::disallowed_methods, reason = "the broker trusts its appends for a second of real time")]
+fn a_record_that_is_changed_on_the_leader_is_read_from_another_replica() {
+    let site = Site::new();
+    let (nodes, _) = site.start_cluster("data", 3, "--set ottla.scrub.bytes.per.second=0");
+    nodes.ok("topic create t -p 1 -r 3");
+    nodes.write("t", 0..1, "amount:100");
+    let before = nodes.records("t");
+    let file = format!("data/node-{}/t-0/00000000000000000000.log", nodes.leader("t").0);
+    let intact = std::fs::read(site.path(&file)).unwrap();
+    let digit = intact.windows(4).rposition(|bytes| bytes == b":100").unwrap() + 1;
+    std::thread::sleep(std::time::Duration::from_millis(1_100));
+    site.edit(&file, |bytes| bytes[digit] = b'9');
+    assert_eq!(nodes.records("t"), before);
+    eventually(|| std::fs::read(site.path(&file)).unwrap_or_default(), |replaced| *replaced == intact);
 }

@@ -6,12 +6,12 @@ use base::Rng;
 const HOUR: i64 = 3_600_000;
 
 fn candidate(end: i64, bytes: u64, youngest: i64) -> Candidate {
-    Candidate { end, bytes, youngest: Timestamp(youngest), is_active: false }
+    Candidate { end, bytes, youngest: Timestamp(youngest), arrived: Timestamp::NONE, is_active: false }
 }
 
 fn limits(time: Option<u64>, bytes: Option<u64>, now: i64) -> Limits {
     let time = time.map(Span::from_millis);
-    Limits { time, bytes, start: 0, high_watermark: 1_000, now: Timestamp(now) }
+    Limits { time, counts_arrival: true, bytes, start: 0, high_watermark: 1_000, now: Timestamp(now) }
 }
 
 #[test]
