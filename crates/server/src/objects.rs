@@ -117,7 +117,7 @@ fn start(
 
 async fn carry_out(store: Store, request: ObjectRequest, host: impl Host) {
     let operation = request.operation();
-    if let Operation::List(folder) | Operation::Folders(folder) = &operation
+    if let Operation::List(folder) | Operation::Folders(folder, _) = &operation
         && let Ok(folder) = store.folder(folder)
     {
         folder.sweep().await;

@@ -1,5 +1,6 @@
 //! Why a request has failed, in words that have a remedy and no credentials.
 
+use crate::codes::{self, CHECK_CREDENTIALS, TRY_AGAIN};
 use object_store::client::HttpError;
 use std::error::Error;
 use std::fmt;
@@ -59,37 +60,30 @@ impl StoreError {
         let chain = || std::iter::successors(Some(error as &dyn Error), |error| (*error).source());
         let whole = secrets.iter().fold(error.to_string(), |text, secret| text.replace(secret, "***"));
         let response = whole.split_once(STATUS).map(|(_, response)| response);
-        let status: u16 = response.and_then(|response| response.get(..3)?.parse().ok()).unwrap_or(0);
+        let status = response.and_then(|response| response.get(..3)?.parse().ok());
+        let status: u16 = status.or_else(|| codes::status_of_key(&whole)).unwrap_or(0);
         let has = |words: &[&str]| words.iter().any(|word| whole.contains(word));
         let root = chain().last().map(ToString::to_string).unwrap_or_default();
         let (kind, remedy) = if has(&["<Code>NoSuchBucket<", "<Code>ContainerNotFound<"]) {
             (ErrorKind::NoBucket, "Create the bucket, or check its name")
         } else if matches!(error, E::NotFound { .. }) {
             (ErrorKind::NoObject, "Check the URL and the endpoint")
+        } else if let Some(known) = codes::classify(&whole) {
+            known
         } else if has(&OVERLAPS) {
             (ErrorKind::Unavailable, "Try again")
         } else if matches!(error, E::AlreadyExists { .. } | E::Precondition { .. }) {
             (ErrorKind::Conflict, "Try again")
         } else if matches!(error, E::Generic { store: "LocalFileSystem", .. }) {
             (ErrorKind::Refused, "Check that the directory is mounted, writable and not full")
-        } else if has(&["<Code>RequestTimeTooSkewed<"]) {
-            (ErrorKind::Refused, "Correct the clock of this machine")
         } else if has(&["incorrectly configured region", "<Code>AuthorizationHeaderMalformed<"]) {
             (ErrorKind::Refused, "Set AWS_REGION to the region of the bucket")
-        } else if has(&["<Code>InvalidObjectState<", "<Code>BlobArchived<"]) {
-            (
-                ErrorKind::Refused,
-                "Restore the object from its archive class, copy it onto itself in the standard class so that it stays readable, and remove the lifecycle rule that has moved it",
-            )
         } else if status == 507 || has(&["QuotaExceeded<"]) {
             (ErrorKind::Refused, "Free some space in the store, or raise its quota")
         } else if matches!(status, 401 | 403)
             || has(&["AccessDenied", "<Code>ExpiredToken<", "<Code>InvalidToken<"])
         {
-            (
-                ErrorKind::Refused,
-                "Check the credentials, and their permissions to list, read, write and delete objects",
-            )
+            (ErrorKind::Refused, CHECK_CREDENTIALS)
         } else if root.contains("CaUsedAsEndEntity") {
             (
                 ErrorKind::Refused,
@@ -112,13 +106,15 @@ impl StoreError {
             (ErrorKind::Refused, "Let the store and its proxy accept requests of at least 32 MiB")
         } else if matches!(status, 400 | 405 | 501) && whole.contains("?delete") && !has(&BROKEN_UPLOADS) {
             (ErrorKind::Refused, "Set AWS_DISABLE_BULK_DELETE=true")
+        } else if matches!(status, 400 | 404 | 405 | 501) && whole.contains("/batch/storage/v1") {
+            (ErrorKind::Refused, "Set GOOGLE_DISABLE_BULK_DELETE=true")
         } else if status == 500 && has(&["no space left on device"]) {
             (ErrorKind::Unavailable, "Free some space in the store")
         } else if matches!(status, 408 | 429 | 500 | 502..)
             || has(&BROKEN_UPLOADS)
             || chain().any(|error| error.is::<HttpError>())
         {
-            (ErrorKind::Unavailable, "Check the store and its endpoint, and try again")
+            (ErrorKind::Unavailable, TRY_AGAIN)
         } else {
             (ErrorKind::Refused, "Check the endpoint and the other settings of the store")
         };

@@ -5,10 +5,13 @@
 #![forbid(unsafe_code)]
 
 mod checksums;
+mod codes;
 mod deadlines;
 mod directory;
 mod error;
 mod location;
+#[cfg(test)]
+mod mock_tests;
 mod objects;
 mod providers;
 mod resumption;

@@ -11,9 +11,10 @@ use object_store::path::Path;
 use object_store::{
     GetOptions, GetResult, ObjectMeta, ObjectStore, ObjectStoreExt as _, PutMode, PutPayload, UpdateVersion,
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::Range;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tier::Scan;
@@ -24,7 +25,7 @@ const ATTEMPTS: usize = 2;
 const FIRST_PAUSE: Duration = Duration::from_millis(20);
 /// How many deletions share a deadline. Without bulk requests, the library sends up to 20 at a time.
 const DELETED_AT_ONCE: usize = 40;
-const SIZES_AT_ONCE: usize = 8;
+const LOOKUPS_AT_ONCE: usize = 8;
 
 type Outcome<T = ()> = Result<T, StoreError>;
 
@@ -36,6 +37,8 @@ pub struct Store(Arc<Shared>);
 struct Shared {
     client: Arc<dyn ObjectStore>,
     checksums: Option<Arc<Checksums>>,
+    /// The server has refused its own ETag in quotes, as some releases of Ceph do.
+    needs_bare_etags: Arc<AtomicBool>,
     location: Location,
     secrets: Vec<String>,
 }
@@ -64,6 +67,7 @@ impl Store {
         Ok(Self(Arc::new(Shared {
             client: client(&location, settings)?,
             checksums: Checksums::new(&location, settings).map(Arc::new),
+            needs_bare_etags: Arc::default(),
             location,
             secrets: settings.secrets(),
         })))
@@ -73,7 +77,13 @@ impl Store {
     #[must_use]
     pub fn in_memory(location: Location) -> Self {
         let client = Arc::new(object_store::memory::InMemory::new());
-        Self(Arc::new(Shared { client, checksums: None, location, secrets: Vec::new() }))
+        Self(Arc::new(Shared {
+            client,
+            checksums: None,
+            needs_bare_etags: Arc::default(),
+            location,
+            secrets: Vec::new(),
+        }))
     }
 
     /// A whole object. `None` if it does not exist.
@@ -167,7 +177,7 @@ impl Store {
     pub async fn sizes(&self, names: Vec<String>) -> Outcome<BTreeMap<String, u64>> {
         let sized = |name: String| async move { Ok(self.size(&name).await?.map(|size| (name, size))) };
         let found: Vec<_> =
-            stream::iter(names).map(sized).buffer_unordered(SIZES_AT_ONCE).try_collect().await?;
+            stream::iter(names).map(sized).buffer_unordered(LOOKUPS_AT_ONCE).try_collect().await?;
         Ok(found.into_iter().flatten().collect())
     }
 
@@ -197,23 +207,22 @@ impl Store {
     /// # Errors
     /// If the store fails.
     pub async fn folders(&self) -> Outcome<Vec<String>> {
+        self.folders_trusting(&BTreeSet::new()).await
+    }
+
+    /// The same, but the `known` folders are not checked for objects. Directories, versioned buckets and hierarchical namespaces
+    /// all list folders whose objects are deleted.
+    pub(crate) async fn folders_trusting(&self, known: &BTreeSet<String>) -> Outcome<Vec<String>> {
         let list = || self.0.client.list_with_delimiter(Some(&self.0.location.prefix));
-        let mut names = Vec::new();
-        for name in self
-            .request(&format!("cannot list {self}"), 0, list)
-            .await?
-            .common_prefixes
-            .iter()
-            .filter_map(Path::filename)
-        {
-            // Only a directory has empty ones.
-            if self.0.location.provider != Provider::Directory
-                || !self.folder(name)?.list(|_| false).await?.is_empty()
-            {
-                names.push(name.to_owned());
-            }
-        }
-        Ok(names)
+        let listed = self.request(&format!("cannot list {self}"), 0, list).await?.common_prefixes;
+        let names = Vec::from_iter(listed.iter().filter_map(Path::filename).map(str::to_owned));
+        let unless_empty = |name: String| async move {
+            let has_objects = known.contains(&name) || !self.folder(&name)?.list(|_| false).await?.is_empty();
+            Ok(has_objects.then_some(name))
+        };
+        let found: Vec<_> =
+            stream::iter(names).map(unless_empty).buffered(LOOKUPS_AT_ONCE).try_collect().await?;
+        Ok(found.into_iter().flatten().collect())
     }
 
     /// Removes what interrupted writes have left in a directory.
@@ -276,8 +285,12 @@ impl Store {
 
     /// A client whose writes the store checks. Without one, they have to be read back.
     async fn checked_client(&self, name: &str) -> Outcome<Option<&Arc<dyn ObjectStore>>> {
-        let Some(checksums) = &self.0.checksums else { return Ok(Some(&self.0.client)) };
-        Ok(checksums.client(&self.path(name)?).await)
+        Ok(match (self.0.location.provider, &self.0.checksums) {
+            // The library sends them no checksum.
+            (Provider::Google | Provider::Azure, _) => None,
+            (Provider::Amazon, Some(checksums)) => checksums.client(&self.path(name)?).await,
+            (Provider::Amazon, None) | (Provider::Directory, _) => Some(&self.0.client),
+        })
     }
 
     fn corrupted(&self, name: &str) -> StoreError {
@@ -296,16 +309,37 @@ impl Store {
         expected: Option<&Version>,
         content: Bytes,
     ) -> Outcome<Option<Version>> {
-        let error = match self.write(client, name, content.clone().into(), mode(expected)).await {
-            Err(error) if matches!(error.kind, ErrorKind::Conflict | ErrorKind::Unavailable) => error,
-            written => return written.map(Some),
-        };
-        // A retry of a write whose response is lost fails its own condition.
-        match self.get(name).await? {
-            Some((found, version)) if found == content => Ok(Some(version)),
-            found if found.as_ref().map(|(_, version)| version) != expected => Ok(None),
-            _ => Err(error),
+        loop {
+            let error = match self.write(client, name, content.clone().into(), self.mode(expected)).await {
+                Err(error) if matches!(error.kind, ErrorKind::Conflict | ErrorKind::Unavailable) => error,
+                written => return written.map(Some),
+            };
+            // A retry of a write whose response is lost fails its own condition.
+            match self.get(name).await? {
+                Some((found, version)) if found == content => return Ok(Some(version)),
+                found if found.as_ref().map(|(_, version)| version) != expected => return Ok(None),
+                Some(_) if error.kind == ErrorKind::Conflict => self.switch_to_bare_etags(name)?,
+                Some(_) | None => return Err(error),
+            }
         }
+    }
+
+    /// The store has refused a write although its condition holds. Fails unless another form of the condition is left to try.
+    fn switch_to_bare_etags(&self, name: &str) -> Outcome {
+        if self.0.location.is_s3() && !self.0.needs_bare_etags.swap(true, Ordering::Relaxed) {
+            return Ok(());
+        }
+        Err(StoreError::refused(format!(
+            "cannot write {self}/{name}: the store refuses a conditional write with the object's current ETag. Upgrade the store, or use another"
+        )))
+    }
+
+    fn mode(&self, expected: Option<&Version>) -> PutMode {
+        let Some(Version(mut version)) = expected.cloned() else { return PutMode::Create };
+        if self.0.needs_bare_etags.load(Ordering::Relaxed) {
+            version.e_tag = version.e_tag.map(|etag| etag.trim_matches('"').to_owned());
+        }
+        PutMode::Update(version)
     }
 
     /// Fails unless the store enforces the conditions of [`Store::replace`]. It uses a new object, which it deletes if it may.
@@ -313,11 +347,13 @@ impl Store {
     /// # Errors
     /// If it does not, or fails.
     pub async fn require_conditions(&self, name: &str) -> Outcome {
-        let is_refused =
-            async |expected| match self.write(&self.0.client, name, "stale".into(), mode(expected)).await {
-                Err(error) if error.kind == ErrorKind::Conflict => Ok(true),
-                written => written.map(|_| false),
-            };
+        let is_refused = async |expected| match self
+            .write(&self.0.client, name, "stale".into(), self.mode(expected))
+            .await
+        {
+            Err(error) if error.kind == ErrorKind::Conflict => Ok(true),
+            written => written.map(|_| false),
+        };
         let first = self.replace(name, None, "first".into()).await?;
         let second = self.replace(name, first.as_ref(), "second".into()).await?;
         let are_enforced = second.is_some() && is_refused(first.as_ref()).await? && is_refused(None).await?;
@@ -497,10 +533,6 @@ pub fn unique_token() -> Outcome<String> {
 
 fn is_content_of(payload: &PutPayload, content: &[u8]) -> bool {
     payload.iter().try_fold(content, |rest, part| rest.strip_prefix(&part[..])).is_some_and(<[u8]>::is_empty)
-}
-
-fn mode(expected: Option<&Version>) -> PutMode {
-    expected.map_or(PutMode::Create, |version| PutMode::Update(version.0.clone()))
 }
 
 fn existing<T>(outcome: Outcome<T>) -> Outcome<Option<T>> {

@@ -34,8 +34,8 @@ impl Store {
                     listed.into_iter().map(|(name, size)| (within(&folder, name), size)).collect(),
                 )
             }
-            Operation::Folders(folder) => {
-                let names = self.folder(&folder)?.folders().await?;
+            Operation::Folders(folder, known) => {
+                let names = self.folder(&folder)?.folders_trusting(&known).await?;
                 Response::Sizes(names.into_iter().map(|name| (within(&folder, name), 0)).collect())
             }
             Operation::Delete(paths) => self.delete(paths).await.map(|()| Response::Done)?,

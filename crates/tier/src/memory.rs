@@ -42,7 +42,7 @@ impl MemoryStore {
             Operation::List(folder) => Response::Sizes(
                 self.below(&folder).map(|(path, content)| (path.clone(), content.len() as u64)).collect(),
             ),
-            Operation::Folders(folder) => {
+            Operation::Folders(folder, _) => {
                 let name = |path: &String| {
                     Some((format!("{folder}/{}", path[folder.len() + 1..].split_once('/')?.0), 0))
                 };

@@ -122,14 +122,14 @@ impl Purger {
         if self.purge.as_ref().is_none_or(|(id, _)| !is_due(id)) {
             self.purge = tiers.iter().map(|tier| tier.id).find(is_due).map(|id| (id, Stage::Marker));
         }
-        let request = self.next_request(now.mono, latest)?;
+        let request = self.next_request(tiers, now.mono, latest)?;
         self.line.is_busy = true;
         Some(request)
     }
 
-    fn next_request(&mut self, now: Instant, latest: Timestamp) -> Option<(Place, Task)> {
+    fn next_request(&mut self, tiers: &Tiers, now: Instant, latest: Timestamp) -> Option<(Place, Task)> {
         loop {
-            let Some((id, stage)) = &mut self.purge else { return self.unknown.request(now) };
+            let Some((id, stage)) = &mut self.purge else { return self.unknown.request(tiers, now) };
             let place = Place { tier: *id, ..Place::NONE };
             match stage {
                 Stage::Marker => return Some((place, Task::ReadMarker)),

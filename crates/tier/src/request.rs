@@ -14,7 +14,7 @@ use crate::unlisted::{Replay, Replayed};
 use base::EndOffset;
 use bytes::Bytes;
 use cluster::tier::{ManifestName, ObjectName};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 use wire::record::BatchHeader;
@@ -104,10 +104,10 @@ pub enum Task {
     ListPartition,
     /// List those of its tier.
     ListTier,
-    /// List the folders of its tier.
-    ListPartitions,
-    /// List the folders of the cluster.
-    ListTiers,
+    /// List the folders of its tier. The metadata have those with these names.
+    ListPartitions(BTreeSet<String>),
+    /// The same for the folders of the cluster.
+    ListTiers(BTreeSet<String>),
     /// Delete objects by their paths.
     Delete(Vec<String>),
 }
@@ -138,8 +138,9 @@ pub enum Operation {
     Sizes(Vec<String>),
     /// Returns the sizes of all objects below a folder.
     List(String),
-    /// Returns the paths of the folders in a folder, with a size of zero.
-    Folders(String),
+    /// Returns the paths of the folders in a folder, with a size of zero. Empty folders are left out, except perhaps those with
+    /// the given names: each check takes a request.
+    Folders(String, BTreeSet<String>),
     /// Deletes objects. A missing one is no error.
     Delete(Vec<String>),
 }
@@ -284,7 +285,7 @@ impl Request {
             | Task::ReadBack(_)
             | Task::Measure(_)
             | Task::Delete(_) => place.folder(),
-            Task::ListTier | Task::ListPartitions | Task::ListTiers => tier_folder(place.tier),
+            Task::ListTier | Task::ListPartitions(_) | Task::ListTiers(_) => tier_folder(place.tier),
         }
     }
 
@@ -333,8 +334,8 @@ impl Request {
             Task::WritePage(_, entries) => Operation::Put(path, vec![sealed(PAGE_MAGIC, &**entries)]),
             Task::WriteObject(_, object) => Operation::Put(path, object.parts()),
             Task::ListManifests | Task::ListPartition | Task::ListTier => Operation::List(path),
-            Task::ListPartitions => Operation::Folders(path),
-            Task::ListTiers => Operation::Folders(self.cluster.to_string()),
+            Task::ListPartitions(known) => Operation::Folders(path, known.clone()),
+            Task::ListTiers(known) => Operation::Folders(self.cluster.to_string(), known.clone()),
             Task::Delete(paths) => Operation::Delete(paths.iter().map(full).collect()),
         }
     }
@@ -443,8 +444,8 @@ impl Request {
             | Task::ListManifests
             | Task::ListPartition
             | Task::ListTier
-            | Task::ListPartitions
-            | Task::ListTiers
+            | Task::ListPartitions(_)
+            | Task::ListTiers(_)
             | Task::Delete(_) => None,
         }
     }

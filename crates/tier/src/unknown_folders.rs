@@ -1,6 +1,6 @@
 //! Finds the folders in a cluster's store that its metadata do not know. They are reported, and never deleted.
 
-use crate::names::{Place, parse_partition_path, parse_tier_folder};
+use crate::names::{Place, parse_partition_path, parse_tier_folder, tier_folder};
 use crate::request::Task;
 use base::{Instant, Span};
 use cluster::tier::{Phase, TierId, Tiers};
@@ -47,11 +47,13 @@ impl UnknownFolders {
     }
 
     /// The listing that is due.
-    pub(crate) fn request(&self, now: Instant) -> Option<(Place, Task)> {
-        match self.unlisted.last() {
-            Some(id) => Some((Place { tier: *id, ..Place::NONE }, Task::ListPartitions)),
-            None => (now >= self.list_at).then_some((Place::NONE, Task::ListTiers)),
+    pub(crate) fn request(&self, tiers: &Tiers, now: Instant) -> Option<(Place, Task)> {
+        if let Some(id) = self.unlisted.last() {
+            let known = tiers.partitions(*id).map(|index| index.to_string());
+            return Some((Place { tier: *id, ..Place::NONE }, Task::ListPartitions(known.collect())));
         }
+        let known = tiers.iter().filter(|tier| tier.phase == Phase::Active).map(|tier| tier_folder(tier.id));
+        (now >= self.list_at).then(|| (Place::NONE, Task::ListTiers(known.collect())))
     }
 
     /// The tier whose partitions the last request has listed. `None` if it has listed the tiers.

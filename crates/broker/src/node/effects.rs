@@ -131,7 +131,7 @@ impl ObjectRequest {
     /// Whether it is the only request of a cluster that has never tiered a topic.
     #[must_use]
     pub const fn lists_tiers(&self) -> bool {
-        matches!(self.request.task, tier::Task::ListTiers)
+        matches!(self.request.task, tier::Task::ListTiers(_))
     }
 
     /// The mail with the result, which every request has to get. Checks and decodes the content.

@@ -82,7 +82,7 @@ impl TestCluster {
         let written = if let Operation::Put(path, _) = &operation { Some(path.clone()) } else { None };
         let fails = store.fails.is_some_and(|fails| fails(&operation)) || store.reads_archived(&operation);
         let is_list = matches!(operation, Operation::List(_));
-        let is_of_folders = matches!(operation, Operation::Folders(_));
+        let is_of_folders = matches!(operation, Operation::Folders(..));
         let mut response = match store.hidden_from == Some(at + 1) || (store.lists_nothing && is_list) {
             true => Some(MemoryStore::default().apply(operation)),
             false => (!fails || store.loses_responses).then(|| store.objects.apply(operation)),

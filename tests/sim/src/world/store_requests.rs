@@ -61,7 +61,7 @@ impl World {
             | Operation::Scan(_)
             | Operation::Sizes(_)
             | Operation::List(_)
-            | Operation::Folders(_)
+            | Operation::Folders(..)
             | Operation::Delete(_) => format!("{operation:?}"),
         });
         let mut response = if !self.calm && self.store.hides_a_manifest(&operation) {
