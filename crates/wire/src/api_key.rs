@@ -153,6 +153,7 @@ api_keys! {
         ExportConfigs = 20018;
         RestoreMetadata = 20019;
         DescribeSharePartitions = 20020;
+        PauseCommits = 20021;
     }
 }
 

@@ -1,10 +1,12 @@
 //! Adds a generation to the backup of a running cluster.
 //!
 //! The order gives the consistency. What refers to records is captured before them: committed offsets, and the state of jobs.
-//! What records refer to is captured after them: the schemas.
+//! What records refer to is captured after them: the schemas. If the cluster has transactions, the committed offsets and the ends of
+//! all other topics are read while its commits are paused.
 
 mod groups;
 mod metadata;
+mod pause;
 mod records;
 
 pub(crate) use metadata::{offsets, with_settings};
@@ -13,15 +15,24 @@ use crate::error::{BackupError, Outcome};
 use crate::generations::Backup;
 use crate::manifest::{Manifest, Partition, Topic};
 use crate::place::Place;
-use crate::run::{Progress, Report, Run, Selection, each, is_job_state, listed};
+use crate::run::{Part, Progress, Report, Run, Selection, each, is_job_state, listed};
 use base::{Instant, Span, Timestamp};
 use client::{AdminError, ClusterSettings, OffsetAt, OffsetSpec, TopicDescription, Transport as _};
 use cluster::SCHEMAS_TOPIC;
+use pause::Coordinators;
 use records::Copier;
 
 /// How long a run waits for the transactions that are open when it begins.
 const TRANSACTION_WAIT: Span = Span::from_secs(5);
 const LOOK_EVERY: Span = Span::from_millis(50);
+/// How often a run tries to end all partitions at one pause of the commits.
+const CUTS_MAX: u32 = 8;
+const NO_END_OFFSETS: &str = "the end offsets cannot be read";
+
+/// The log start offset and the high watermark of each partition of some topics. A deleted topic has none.
+type Extents = Vec<Option<Vec<(i64, i64)>>>;
+/// The partitions of some topics in the backup. A deleted topic has none.
+type Copied = Vec<Option<Vec<Partition>>>;
 
 /// How to back up.
 #[derive(Clone, Debug, Default)]
@@ -59,17 +70,18 @@ pub async fn create(
     }
     let copier = Copier::new(&run, &backup, how).await?;
     progress(Progress::Stage("copying", None));
-    let (states, rest): (Vec<_>, Vec<_>) =
-        topics.into_iter().partition(|(topic, _)| is_job_state(&topic.name));
-    let (schemas, others) = rest.into_iter().partition(|(topic, _)| topic.name == SCHEMAS_TOPIC);
-    for stage in [states, others, schemas] {
-        copy_stage(&run, &copier, stage, &mut manifest).await?;
-    }
-    note_running_jobs(&run, &manifest).await?;
+    let (schemas, mut topics): (Vec<_>, Vec<_>) =
+        topics.into_iter().partition(|(topic, _)| topic.name == SCHEMAS_TOPIC);
+    topics.sort_by_key(|(topic, _)| !is_job_state(&topic.name));
+    let copied = copy_topics(&run, &copier, &topics, how, &mut manifest).await?;
+    add_topics(&run, &topics, copied, &mut manifest).await?;
+    add_topics(&run, &schemas, copy_stage(&run, &copier, &schemas).await?, &mut manifest).await?;
     manifest.topics.sort_by(|a, b| a.name.cmp(&b.name));
     let mut report = manifest.report();
     report.topics.iter_mut().for_each(|topic| topic.copied_bytes = copier.copied_bytes(&topic.name));
-    report.notes.append(&mut run.report.borrow_mut().notes);
+    let mut own = run.report.take();
+    report.notes.append(&mut own.notes);
+    report.failures.append(&mut own.failures);
     report.notes.extend(backup.lost_index());
     let open: Vec<String> = manifest.topics.iter().flat_map(Topic::open_transactions).collect();
     if !open.is_empty() {
@@ -94,25 +106,118 @@ pub async fn create(
     Ok(report)
 }
 
+/// Copies topics, which begin with the state of jobs, up to offsets that divide no transaction if that is possible.
+async fn copy_topics(
+    run: &Run<'_>,
+    copier: &Copier<'_>,
+    topics: &[(Topic, TopicDescription)],
+    how: &Create,
+    manifest: &mut Manifest,
+) -> Outcome<Copied> {
+    let mut cause = String::new();
+    for _ in 0..CUTS_MAX {
+        let brokers = match Coordinators::find(run).await? {
+            Coordinators::At(brokers) if !how.is_dry_run => brokers,
+            Coordinators::Unsupported(reason) => {
+                run.note(format!("a transaction that overlaps the run may be incomplete, because {reason}"));
+                return copy_in_stages(run, copier, topics).await;
+            }
+            Coordinators::At(_) | Coordinators::Unused => {
+                let copied = copy_in_stages(run, copier, topics).await?;
+                // The first transaction may have begun meanwhile.
+                if how.is_dry_run || Coordinators::find(run).await? == Coordinators::Unused {
+                    return Ok(copied);
+                }
+                continue;
+            }
+        };
+        let read = async || {
+            if how.selection.has(Part::Offsets) {
+                let capture = async || offsets(run, &how.selection, manifest).await;
+                run.retried("the groups cannot be listed", capture).await?;
+            }
+            let (states, others) = topics.split_at(job_states(topics));
+            Ok([read_extents(run, states).await?, read_extents(run, others).await?].concat())
+        };
+        match pause::paused(run, &brokers, read).await? {
+            Ok(cut) => {
+                let copied = copy_extents(copier, topics, &cut).await?;
+                // A partition passes its end after an election, or to get the records that compaction has kept instead of
+                // earlier ones. The next pass then copies only what is new.
+                if ends_at(&copied, &cut) {
+                    return Ok(copied);
+                }
+                "partitions were compacted or changed their leaders faster than they were copied"
+                    .clone_into(&mut cause);
+            }
+            Err(reason) => cause = reason,
+        }
+    }
+    run.fail(format!(
+        "a transaction that overlaps the run may be incomplete: {cause}. Check the cluster with `ottla doctor`, and run the command again"
+    ));
+    copy_in_stages(run, copier, topics).await
+}
+
+fn job_states(topics: &[(Topic, TopicDescription)]) -> usize {
+    topics.partition_point(|(topic, _)| is_job_state(&topic.name))
+}
+
+fn ends_at(copied: &Copied, cut: &Extents) -> bool {
+    let mut both = copied.iter().zip(cut).filter_map(|(copied, cut)| copied.as_ref().zip(cut.as_ref()));
+    both.all(|(partitions, extents)| partitions.iter().zip(extents).all(|(it, (_, end))| it.end == *end))
+}
+
+/// Copies the state of jobs, and then the other topics, without a pause.
+async fn copy_in_stages(
+    run: &Run<'_>,
+    copier: &Copier<'_>,
+    topics: &[(Topic, TopicDescription)],
+) -> Outcome<Copied> {
+    let (states, others) = topics.split_at(job_states(topics));
+    let copied = [copy_stage(run, copier, states).await?, copy_stage(run, copier, others).await?].concat();
+    // The output of a job that has committed during the run may be ahead of its state.
+    for ((topic, _), partitions) in states.iter().zip(&copied) {
+        let now = unless_deleted(extents(run, &topic.name, None).await)?.unwrap_or_default();
+        if now.iter().zip(partitions.iter().flatten()).any(|((_, end), copied)| *end > copied.end) {
+            run.note(format!(
+                "the job of {} ran meanwhile, so it may write some results again after a restore",
+                topic.name
+            ));
+        }
+    }
+    Ok(copied)
+}
+
 /// Fixes the ends of some topics, as close in time as possible, and copies up to them.
 async fn copy_stage(
     run: &Run<'_>,
     copier: &Copier<'_>,
-    topics: Vec<(Topic, TopicDescription)>,
-    manifest: &mut Manifest,
-) -> Outcome {
+    topics: &[(Topic, TopicDescription)],
+) -> Outcome<Copied> {
     let until = run.admin.transport().now() + TRANSACTION_WAIT;
-    let failure = "the end offsets cannot be read";
-    each(&topics, async |(topic, _)| {
-        run.retried(failure, async || unless_deleted(await_transactions(run, &topic.name, until).await)).await
+    each(topics, async |(topic, _)| {
+        let wait = async || unless_deleted(await_transactions(run, &topic.name, until).await);
+        run.retried(NO_END_OFFSETS, wait).await
     })
     .await?;
-    let extents = each(&topics, async |(topic, _)| {
-        run.retried(failure, async || unless_deleted(extents(run, &topic.name, None).await)).await
+    copy_extents(copier, topics, &read_extents(run, topics).await?).await
+}
+
+async fn read_extents(run: &Run<'_>, topics: &[(Topic, TopicDescription)]) -> Outcome<Extents> {
+    each(topics, async |(topic, _)| {
+        run.retried(NO_END_OFFSETS, async || unless_deleted(extents(run, &topic.name, None).await)).await
     })
-    .await?;
+    .await
+}
+
+async fn copy_extents(
+    copier: &Copier<'_>,
+    topics: &[(Topic, TopicDescription)],
+    extents: &Extents,
+) -> Outcome<Copied> {
     let parts =
-        topics.iter().zip(&extents).flat_map(|((topic, described), extents)| {
+        topics.iter().zip(extents).flat_map(|((topic, described), extents)| {
             described.partitions.iter().enumerate().map(move |(index, _)| {
                 (topic, described, index, extents.as_ref().and_then(|all| all.get(index)))
             })
@@ -122,25 +227,22 @@ async fn copy_stage(
         None => Ok(None),
     });
     let mut copied = copied.await?.into_iter();
-    for (topic, described) in topics {
-        let partitions: Vec<Option<Partition>> = copied.by_ref().take(described.partitions.len()).collect();
-        match partitions.into_iter().collect() {
-            Some(partitions) => manifest.topics.push(Topic { partitions, ..topic }),
-            None => manifest.omissions.push(deleted(run, &described).await?),
-        }
-    }
-    Ok(())
+    let of_topic = |(_, described): &(Topic, TopicDescription)| {
+        Vec::from_iter(copied.by_ref().take(described.partitions.len())).into_iter().collect()
+    };
+    Ok(topics.iter().map(of_topic).collect())
 }
 
-/// The output of a job that has committed during the run may be ahead of its state.
-async fn note_running_jobs(run: &Run<'_>, manifest: &Manifest) -> Outcome {
-    for topic in manifest.topics.iter().filter(|topic| is_job_state(&topic.name)) {
-        let now = unless_deleted(extents(run, &topic.name, None).await)?.unwrap_or_default();
-        if now.iter().zip(&topic.partitions).any(|((_, end), copied)| *end > copied.end) {
-            run.note(format!(
-                "the job of {} ran meanwhile, so it may write some results again after a restore",
-                topic.name
-            ));
+async fn add_topics(
+    run: &Run<'_>,
+    topics: &[(Topic, TopicDescription)],
+    copied: Copied,
+    manifest: &mut Manifest,
+) -> Outcome {
+    for ((topic, described), partitions) in topics.iter().zip(copied) {
+        match partitions {
+            Some(partitions) => manifest.topics.push(Topic { partitions, ..topic.clone() }),
+            None => manifest.omissions.push(deleted(run, described).await?),
         }
     }
     Ok(())

@@ -76,6 +76,7 @@ mod offset_commit;
 mod offset_delete;
 mod offset_fetch;
 mod offset_for_leader_epoch;
+mod pause_commits;
 mod peer_form;
 mod peer_hello;
 mod peer_join;
@@ -250,6 +251,7 @@ pub static TABLE: &[Entry] = &[
     view::<export_configs::ExportConfigs>(),
     controller::<restore_metadata::RestoreMetadata>(),
     share::<describe_share_partitions::DescribeSharePartitions>(describe_share_partitions::handle),
+    txn_markers::<pause_commits::PauseCommits>(pause_commits::handle),
 ];
 
 /// APIs between nodes, by key. They are not in ApiVersions responses.

@@ -114,6 +114,11 @@ impl<C: Coordinator> Runtime<C> {
         self.shards.values().filter_map(Shard::state)
     }
 
+    /// The same shards with their indexes and coordinator epochs.
+    pub(crate) fn active_shards(&self) -> impl Iterator<Item = (PartitionIndex, LeaderEpoch, &C::Hard)> {
+        self.shards.iter().filter_map(|(index, shard)| Some((*index, shard.epoch(), shard.state()?.0)))
+    }
+
     /// Takes the replies that are for the owner.
     pub(crate) fn take_replies(&mut self) -> Vec<ToOwner<C>> {
         core::mem::take(&mut self.to_owner)

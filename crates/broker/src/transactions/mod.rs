@@ -7,7 +7,10 @@
 //!   partition among those of the transaction.
 //! - [`marker_sender`]: when a transaction ends, its coordinator sends a marker to the leader of each of its partitions.
 //! - [`marker_writer`]: the leaders append the markers.
+//!
+//! A backup can pause the markers of commits at the [`commit_gate`].
 
+mod commit_gate;
 mod definition;
 mod marker_sender;
 mod marker_writer;
@@ -24,13 +27,15 @@ use crate::node::view::View;
 use crate::peer::{LinkEvent, Links};
 use crate::protocol::{Handlers, Malformed, write_txn_markers};
 use crate::runtime::{self, Runtime, ToOwner};
-use base::{BrokerId, Now, Rng, hit};
+use base::{BrokerId, Now, Rng, Span, hit};
 use cluster::controller::{Command as ControllerCommand, Reply as ControllerReply};
+use commit_gate::{CommitGate, Requested};
 use coordinator::transaction::{Command, Reply, TransactionMachine};
 use marker_sender::MarkerSender;
 use marker_writer::{Finished, MarkerWriter};
 use std::sync::Arc;
 use verification::Verifications;
+use wire::pause_commits::PauseCommitsResponse;
 use wire::write_txn_markers::{WriteTxnMarkersRequest, WriteTxnMarkersResponse};
 use wire::{ErrorCode, Message as _, Reader};
 
@@ -66,6 +71,7 @@ pub(crate) struct Transactions {
     shared: Arc<Shared>,
     links: Links<BrokerId>,
     verifications: Verifications,
+    gate: CommitGate,
     markers: MarkerSender,
     writer: MarkerWriter,
     /// True while a request for producer ids is in flight.
@@ -131,6 +137,7 @@ impl Transactions {
     ) -> Self {
         Self {
             links: Links::new(identity, rng.fork(1)),
+            gate: CommitGate::new(rng.fork(2).next_u64().cast_signed()),
             runtime: Runtime::new(view, shared.clone(), handlers, rng),
             own_handlers,
             shared,
@@ -163,6 +170,33 @@ impl Transactions {
 
     pub(crate) const fn view(&self) -> &Arc<View> {
         self.runtime.view()
+    }
+
+    /// Begins a new pause of the commit markers, ends it if its span is zero, or without one changes nothing.
+    pub(crate) fn pause_commits(&mut self, span: Option<Span>, now: Now) -> PauseCommitsResponse {
+        if let Some(span) = span.filter(|span| *span > Span::ZERO) {
+            self.resume_commits();
+            self.gate.pause(span, &self.runtime, now.mono);
+        }
+        let response = self.gate.describe(&self.runtime);
+        if span == Some(Span::ZERO) {
+            self.resume_commits();
+        }
+        response
+    }
+
+    fn resume_commits(&mut self) {
+        for held @ (shard, epoch, _) in self.gate.resume() {
+            if self.runtime.leads(shard, epoch) {
+                self.send_markers(held);
+            }
+        }
+    }
+
+    fn send_markers(&mut self, requested: Requested) {
+        if let Some((shard, epoch, markers)) = self.gate.admit(requested) {
+            self.markers.add(shard, epoch, markers);
+        }
     }
 
     /// Closes the links to brokers that were unregistered.
@@ -254,11 +288,16 @@ impl Transactions {
 
     /// Passes replies of the coordinators on and sends what is due, until nothing more follows.
     fn run_due(&mut self, now: Now, fx: &mut Effects) {
+        match self.gate.deadline() {
+            Some(deadline) if deadline <= now.mono => self.resume_commits(),
+            Some(deadline) => fx.wake(deadline),
+            None => {}
+        }
         loop {
             for ToOwner { shard, epoch, number, outcome } in self.runtime.take_replies() {
                 match (number, outcome) {
                     (Some(number), outcome) => self.verifications.replied(number, outcome),
-                    (None, Ok(Reply::WriteMarkers(markers))) => self.markers.add(shard, epoch, markers),
+                    (None, Ok(Reply::WriteMarkers(markers))) => self.send_markers((shard, epoch, markers)),
                     (None, Ok(_) | Err(_)) => {}
                 }
             }
@@ -274,6 +313,7 @@ impl Transactions {
                 break;
             }
             for (shard, id, producer) in written {
+                self.gate.note_written(&id);
                 self.runtime.notify(now, shard, Command::MarkersWritten { id, producer }, fx);
             }
         }

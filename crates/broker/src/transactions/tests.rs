@@ -1,5 +1,7 @@
 //! Transactions in whole clusters, as clients see them.
 
+mod pauses;
+
 use crate::test_cluster::TestCluster;
 use base::{ProducerEpoch, ProducerId};
 use coordinator::Producer;

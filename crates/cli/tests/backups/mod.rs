@@ -24,5 +24,6 @@ mod with_deadlines {
     mod settings;
     mod staleness;
     mod tiers;
+    mod transactions;
     mod unverified;
 }

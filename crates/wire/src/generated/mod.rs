@@ -76,6 +76,7 @@ pub mod offset_commit;
 pub mod offset_delete;
 pub mod offset_fetch;
 pub mod offset_for_leader_epoch;
+pub mod pause_commits;
 pub mod peer_form;
 pub mod peer_hello;
 pub mod peer_join;
@@ -263,6 +264,8 @@ pub mod messages {
     pub use super::offset_fetch::OffsetFetchResponse;
     pub use super::offset_for_leader_epoch::OffsetForLeaderEpochRequest;
     pub use super::offset_for_leader_epoch::OffsetForLeaderEpochResponse;
+    pub use super::pause_commits::PauseCommitsRequest;
+    pub use super::pause_commits::PauseCommitsResponse;
     pub use super::peer_form::PeerFormRequest;
     pub use super::peer_form::PeerFormResponse;
     pub use super::peer_hello::PeerHelloRequest;
@@ -430,6 +433,7 @@ macro_rules! with_requests {
             describe_sql_jobs, DescribeSqlJobsRequest, DescribeSqlJobsResponse;
             export_configs, ExportConfigsRequest, ExportConfigsResponse;
             find_sql_keys, FindSqlKeysRequest, FindSqlKeysResponse;
+            pause_commits, PauseCommitsRequest, PauseCommitsResponse;
             peer_form, PeerFormRequest, PeerFormResponse;
             peer_hello, PeerHelloRequest, PeerHelloResponse;
             peer_join, PeerJoinRequest, PeerJoinResponse;

@@ -4036,6 +4036,37 @@ mod offset_for_leader_epoch {
     }
 }
 
+mod pause_commits {
+    use super::{Sample, Sampler};
+    use crate::pause_commits::*;
+    impl Sample for PauseCommitsRequest {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self { pause_ms: s.i32(), unknown_tags: s.tags(true, 0) }
+        }
+    }
+    impl Sample for PauseCommitsResponse {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                throttle_time_ms: s.i32(),
+                error_code: s.i16(),
+                sequence: s.i64(),
+                partitions: s.array(|s| CoordinatorPartition::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for CoordinatorPartition {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self {
+                leader_id: s.i32(),
+                leader_epoch: s.i32(),
+                is_settled: s.bool(),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+}
+
 mod peer_form {
     use super::{Sample, Sampler};
     use crate::peer_form::*;

@@ -208,6 +208,7 @@ ExportConfigs, Alter on Cluster: request 31
 RestoreMetadata, Alter on Cluster: request 31
 DescribeSharePartitions, Describe on Group: code 30
 DescribeSharePartitions, Describe on Topic: code 0
+PauseCommits, DescribeConfigs on Cluster: request 31
 ";
 
 #[test]

@@ -16,6 +16,10 @@ pub(super) fn export(guarded: &mut Guarded) -> Told {
     vec![("request", guarded.node.reply::<ExportConfigsRequest>(sent).unwrap().error_code)]
 }
 
+pub(super) fn pause(guarded: &mut Guarded) -> Told {
+    vec![("request", guarded.node.latest(&wire::pause_commits::PauseCommitsRequest::default()).error_code)]
+}
+
 pub(super) fn restore(guarded: &mut Guarded) -> Told {
     vec![("request", guarded.node.latest(&RestoreMetadataRequest::default()).error_code)]
 }

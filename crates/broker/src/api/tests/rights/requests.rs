@@ -276,6 +276,7 @@ pub(super) const CASES: &[(ApiKey, Case)] = &[
     (ApiKey::CopyScramUsers, users::copy),
     (ApiKey::ExportConfigs, backups::export),
     (ApiKey::RestoreMetadata, backups::restore),
+    (ApiKey::PauseCommits, backups::pause),
     (ApiKey::AlterSqlJob, jobs::alter),
     (ApiKey::DescribeSqlJobs, jobs::describe),
     (ApiKey::AlterReplicaLogDirs, storage::move_replica),
