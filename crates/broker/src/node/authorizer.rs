@@ -188,7 +188,7 @@ mod tests {
         assert!(!reads_after(Record::Topic {
             name: name.into(),
             id,
-            implicit_factor: true,
+            factor_source: cluster::FactorSource::Default,
             restored_from: None
         }));
         assert!(reads_after(Record::Config {

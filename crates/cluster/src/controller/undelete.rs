@@ -6,8 +6,8 @@
 use super::brokers::check_level;
 use super::topics::{check_assignment, check_new_name};
 use super::{CreatedTopic, Outcome, PARTITIONS_PER_REQUEST_MAX, Refusal, VolatileState, configs, tiers};
-use crate::image::{FactorSource, Image, Topic};
 use crate::config::{EPOCH_MARGIN, MIRROR_CUTS_KEY, PROTECTION_KEY, STORAGE_LEVEL};
+use crate::image::{FactorSource, Image, Topic};
 use crate::partition::PartitionState;
 use crate::record::Record;
 use alloc::format;
