@@ -70,7 +70,7 @@ impl Unchecked {
 
     fn may_follow(self, previous: &BatchHeader, header: &BatchHeader) -> bool {
         let before = previous.partition_leader_epoch;
-        header.end_offset().0 <= self.until
-            && (before..=self.last_epoch.max(before)).contains(&header.partition_leader_epoch)
+        let is_in_order = (before..=self.last_epoch.max(before)).contains(&header.partition_leader_epoch);
+        header.end_offset().0 <= self.until && (is_in_order || planted!(B43))
     }
 }

@@ -30,7 +30,8 @@ fn finds(node: &Node<'_>, exit: i32, texts: &[&str]) {
 #[test]
 fn retention_is_announced_and_its_losses_are_named_without_a_fetch() {
     let site = Site::new();
-    let node = site.start("data");
+    // The test cannot wait for hours, so the timestamps stand in for the age.
+    let node = site.start_with("data", &["--set ottla.retention.arrival.time.enable=false"]);
     node.ok(&format!("topic create t -p 1 -c retention.ms={}", 10 * HOUR));
     node.ok("config set --group g share.auto.offset.reset=earliest");
     write_aged(&node, "t", 0..3, 8 * HOUR);
