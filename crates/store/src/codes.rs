@@ -1,29 +1,22 @@
 //! The errors of providers whose HTTP status would lead to the wrong retry or remedy, or that have no status.
 
-use crate::error::ErrorKind::{self, Refused, Unavailable};
-
-pub(crate) const TRY_AGAIN: &str = "Check the store and its endpoint, and try again";
 pub(crate) const CHECK_CREDENTIALS: &str =
     "Check the credentials, and their permissions to list, read, write and delete objects";
 
-/// Words of an error, with its kind and its remedy.
-const KNOWN: &[(&[&str], ErrorKind, &str)] = &[
-    // S3 responds 200 to a bulk deletion, and has a code for each key that has failed.
-    (
-        &[
-            "(code: InternalError)",
-            "(code: SlowDown)",
-            "(code: ServiceUnavailable)",
-            "(code: OperationAborted)",
-        ],
-        Unavailable,
-        TRY_AGAIN,
-    ),
-    // S3 responds 400 if its key management service throttles it.
-    (&["ThrottlingException<"], Unavailable, TRY_AGAIN),
+/// Words of errors that pass. S3 responds 200 to a bulk deletion, with a code for each key that has failed, and 400 if its key
+/// management service throttles it.
+pub(crate) const TRANSIENT: [&str; 5] = [
+    "(code: InternalError)",
+    "(code: SlowDown)",
+    "(code: ServiceUnavailable)",
+    "(code: OperationAborted)",
+    "ThrottlingException<",
+];
+
+/// Words of errors that last, with their remedies.
+const LASTING: &[(&[&str], &str)] = &[
     (
         &["<Code>InvalidObjectState<", "<Code>BlobArchived<"],
-        Refused,
         "Restore the object from its archive class, copy it onto itself in the standard class so that it stays readable, and remove the lifecycle rule that has moved it",
     ),
     // Azure, Google, Amazon and MinIO, in this order. A bulk deletion has only the message.
@@ -36,32 +29,25 @@ const KNOWN: &[(&[&str], ErrorKind, &str)] = &[
             "protected by object lock",
             "WORM protected",
         ],
-        Refused,
         "The store protects the object against changes: use a bucket without a retention policy or a hold",
     ),
     (
         &["<Code>LeaseIdMissing<", "lease on the blob", "<Code>SnapshotsPresent<", "blob has snapshots"],
-        Refused,
         "Remove the lease or the snapshots of the blob",
     ),
     (
         &["<Code>ContainerBeingDeleted<", "<Code>ContainerDisabled<", "<Code>AccountIsDisabled<"],
-        Refused,
         "Restore or enable the container and its account",
     ),
-    (
-        &["<Code>RequestTimeTooSkewed<", "Request date header too old"],
-        Refused,
-        "Correct the clock of this machine",
-    ),
+    (&["<Code>RequestTimeTooSkewed<", "Request date header too old"], "Correct the clock of this machine"),
     // The token services of Google and Azure respond 400.
-    (&["\"invalid_grant\"", "\"invalid_client\"", "\"unauthorized_client\""], Refused, CHECK_CREDENTIALS),
+    (&["\"invalid_grant\"", "\"invalid_client\"", "\"unauthorized_client\""], CHECK_CREDENTIALS),
 ];
 
-/// The kind and the remedy of an error with this text, if it is one of the table.
-pub(crate) fn classify(text: &str) -> Option<(ErrorKind, &'static str)> {
-    let known = KNOWN.iter().find(|(words, ..)| words.iter().any(|word| text.contains(word)));
-    known.map(|(_, kind, remedy)| (*kind, *remedy))
+/// The remedy, if an error with this text is known to last.
+pub(crate) fn remedy_of(text: &str) -> Option<&'static str> {
+    let known = LASTING.iter().find(|(words, _)| words.iter().any(|word| text.contains(word)));
+    known.map(|(_, remedy)| *remedy)
 }
 
 /// The status with which Azure or Google has failed one key of a bulk deletion. The library has it only in its text.

@@ -1,6 +1,6 @@
 //! Why a request has failed, in words that have a remedy and no credentials.
 
-use crate::codes::{self, CHECK_CREDENTIALS, TRY_AGAIN};
+use crate::codes::{self, CHECK_CREDENTIALS};
 use object_store::client::HttpError;
 use std::error::Error;
 use std::fmt;
@@ -68,8 +68,8 @@ impl StoreError {
             (ErrorKind::NoBucket, "Create the bucket, or check its name")
         } else if matches!(error, E::NotFound { .. }) {
             (ErrorKind::NoObject, "Check the URL and the endpoint")
-        } else if let Some(known) = codes::classify(&whole) {
-            known
+        } else if let Some(remedy) = codes::remedy_of(&whole) {
+            (ErrorKind::Refused, remedy)
         } else if has(&OVERLAPS) {
             (ErrorKind::Unavailable, "Try again")
         } else if matches!(error, E::AlreadyExists { .. } | E::Precondition { .. }) {
@@ -112,9 +112,10 @@ impl StoreError {
             (ErrorKind::Unavailable, "Free some space in the store")
         } else if matches!(status, 408 | 429 | 500 | 502..)
             || has(&BROKEN_UPLOADS)
+            || has(&codes::TRANSIENT)
             || chain().any(|error| error.is::<HttpError>())
         {
-            (ErrorKind::Unavailable, TRY_AGAIN)
+            (ErrorKind::Unavailable, "Check the store and its endpoint, and try again")
         } else {
             (ErrorKind::Refused, "Check the endpoint and the other settings of the store")
         };

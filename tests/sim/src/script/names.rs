@@ -45,6 +45,7 @@ const RULES: &[(&str, &str, Rule)] = &[
     ("DescribeQuorum", "log_end_offset", Rule::Star),
     ("DescribeQuorum", "last_fetch_timestamp", Rule::Star),
     ("DescribeQuorum", "last_caught_up_timestamp", Rule::Star),
+    ("PauseCommits", "sequence", Rule::Star),
 ];
 
 /// Sentences for people: ours are our own.
