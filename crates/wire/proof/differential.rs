@@ -13,10 +13,12 @@ use std::ops::RangeInclusive;
 
 const ROUNDS: u64 = 25;
 
-/// Fields that only one of the two knows: the oracle is older, but knows unstable versions, and some tagged fields are
-/// our own.
+/// Fields that only one of the two knows: the oracle is older, but knows unstable versions. It lacks the versions that
+/// Kafka 4 has removed, and some tagged fields are our own.
 const ONE_SIDED: &[(&str, &str)] = &[
     ("AddRaftVoterRequest", "ack_when_committed"),
+    ("AlterPartitionRequest", "confirms_handover"),
+    ("AlterPartitionResponse", "successor"),
     ("AlterPartitionResponse", "replicas"),
     ("AlterPartitionResponse", "eligible_leader_replicas"),
     ("AlterPartitionResponse", "adding_replicas"),
@@ -25,15 +27,20 @@ const ONE_SIDED: &[(&str, &str)] = &[
     ("ApiVersionsRequest", "node_id"),
     ("BrokerHeartbeatRequest", "cordoned_log_dirs"),
     ("BrokerRegistrationRequest", "peer_listener"),
+    ("CreateTopicsRequest", "is_factor_minimum"),
     ("DefaultPrincipalData", "token_groups"),
     ("DefaultPrincipalData", "listener"),
     ("DeleteGroupsResponse", "error_message"),
+    ("DescribeConfigsResponse", "is_default"),
     ("DescribeLogDirsResponse", "is_cordoned"),
     ("DescribeShareGroupOffsetsResponse", "lag"),
     ("InitProducerIdRequest", "enable_2_pc"),
     ("InitProducerIdRequest", "keep_prepared_txn"),
     ("InitProducerIdResponse", "ongoing_txn_producer_id"),
     ("InitProducerIdResponse", "ongoing_txn_producer_epoch"),
+    ("ListOffsetsRequest", "max_num_offsets"),
+    ("ListOffsetsResponse", "old_style_offsets"),
+    ("OffsetCommitRequest", "commit_timestamp"),
     ("ReadShareGroupStateSummaryResponse", "delivery_complete_count"),
     ("ShareAcknowledgeRequest", "is_renew_ack"),
     ("ShareAcknowledgeResponse", "acquisition_lock_timeout_ms"),

@@ -5,8 +5,17 @@ use ottla_wire::Message;
 
 const GOLDEN: &str = include_str!("golden.txt");
 
-/// Fields of our own, as they are shown when they have their default: tagged, and absent from what Kafka writes.
-const OWN: &[&str] = &[", peer_listener: \"\"", ", mirror_link: None", ", token_groups: [], listener: \"\""];
+/// Fields that Kafka 4 does not write, with their defaults: those of removed versions, and our own tagged ones.
+const OWN: &[&str] = &[
+    ", max_num_offsets: 1",
+    ", old_style_offsets: []",
+    ", commit_timestamp: -1",
+    ", has_default_of_three: false",
+    ", successor: -1",
+    ", peer_listener: \"\"",
+    ", mirror_link: None",
+    ", token_groups: [], listener: \"\"",
+];
 
 /// Decodes to the values noted beside, and encodes to the same bytes.
 fn agrees<M: Message>(version: i16, bytes: &[u8], values: &str) {
