@@ -433,7 +433,7 @@ fn cluster_settings(
     if swarm.loses_disks() {
         // Internal topics have the same replication as the others.
         settings.insert("transaction.state.log.min.isr".into(), "2".into());
-        if crate::world::inherit::may_inherit(options.seed) || layout.replicas(options.replicas) < 3 {
+        if options.may_inherit() || layout.replicas(options.replicas) < 3 {
             settings.insert("min.insync.replicas".into(), "2".into());
         }
     }

@@ -129,6 +129,7 @@ pub const CLUSTER_MARKS: &[&str] = &[
     "follower_start_moved",
     "follower_starts_over",
     "ended_process_fenced",
+    "handover_awaits_leader",
     "isr_change_without_reply",
     "isr_change_refused",
     "isr_changed",

@@ -6,7 +6,7 @@ mod disaster;
 mod drive;
 mod faults;
 mod final_checks;
-pub(crate) mod inherit;
+mod inherit;
 pub(crate) mod layout;
 mod lifecycle;
 mod losses;
@@ -79,6 +79,11 @@ pub struct Options {
 }
 
 impl Options {
+    /// Whether the nodes may begin with the files of an earlier build, and so with the defaults of its level.
+    pub(crate) fn may_inherit(&self) -> bool {
+        Rng::new(self.seed).fork(8).chance(1, 8)
+    }
+
     /// The same run with less in it.
     #[must_use]
     pub fn with(self, omissions: Omissions) -> Self {
@@ -236,7 +241,7 @@ impl World {
             _ => u32::try_from(pace.between(10, 40)).unwrap_or(10),
         };
         let mut history = History::new(options.nodes, replicas, swarm.loses_disks(), options.has_tier);
-        history.has_safe_defaults = !inherit::may_inherit(options.seed);
+        history.has_safe_defaults = !options.may_inherit();
         Self {
             schedule: options.omissions.salted(rng.fork(2)),
             nodes: (0..options.nodes).map(node).collect(),

@@ -2,22 +2,15 @@
 
 use super::{EPOCH_MS, Span, World};
 use crate::earlier::Earlier;
-use base::{Rng, Timestamp};
+use base::Timestamp;
 
-/// One seed in so many.
-const ONE_IN: u64 = 8;
 /// All that is in an archive happened before this.
 const BEFORE: Span = Span::from_secs(120);
-
-/// Whether the nodes of a seed may begin with such files, and so at an earlier level with its defaults.
-pub(crate) fn may_inherit(seed: u64) -> bool {
-    Rng::new(seed).fork(8).chance(1, ONE_IN)
-}
 
 impl World {
     /// In some seeds the nodes were there before, in an earlier build.
     pub(super) fn begin_with_earlier_files(&mut self) -> Result<(), String> {
-        let is_drawn = may_inherit(self.options.seed);
+        let is_drawn = self.options.may_inherit();
         // What was written has as many replicas as a run has that loses disks.
         let fits = self.options.nodes == 1
             || (self.swarm.loses_disks() && self.layout.brokers() == self.options.nodes);
