@@ -103,7 +103,7 @@ enum SentRequest {
 struct SentFetch {
     known: Vec<(i32, KnownOffset)>,
     /// It has reached a coordinator that was replaced and does not have that metadata yet. The offsets in the response
-    /// may be outdated ("Not guaranteed" in `docs/reference/promises.md`).
+    /// may be outdated ("Consumer groups" in `docs/reference/semantics.md`).
     is_at_replaced_coordinator: bool,
 }
 
