@@ -202,22 +202,26 @@ impl Store {
         Self(Arc::new(Shared { location, ..Shared::clone(&self.0) }))
     }
 
-    /// The names of the folders directly below the prefix that have objects.
+    /// The names of the folders directly below the prefix. Those of a bucket may be listed as empty, which an import has to notice.
     ///
     /// # Errors
     /// If the store fails.
     pub async fn folders(&self) -> Outcome<Vec<String>> {
-        self.folders_trusting(&BTreeSet::new()).await
+        self.folders_checking(|_| self.0.location.provider == Provider::Directory).await
     }
 
-    /// The same, but the `known` folders are not checked for objects. Directories, versioned buckets and hierarchical namespaces
-    /// all list folders whose objects are deleted.
+    /// The folders that have objects, and the `known` ones. Directories, versioned buckets and hierarchical namespaces all list
+    /// folders whose objects are deleted.
     pub(crate) async fn folders_trusting(&self, known: &BTreeSet<String>) -> Outcome<Vec<String>> {
+        self.folders_checking(|name| !known.contains(name)).await
+    }
+
+    async fn folders_checking(&self, is_checked: impl Fn(&str) -> bool + Copy) -> Outcome<Vec<String>> {
         let list = || self.0.client.list_with_delimiter(Some(&self.0.location.prefix));
         let listed = self.request(&format!("cannot list {self}"), 0, list).await?.common_prefixes;
         let names = Vec::from_iter(listed.iter().filter_map(Path::filename).map(str::to_owned));
         let unless_empty = |name: String| async move {
-            let has_objects = known.contains(&name) || !self.folder(&name)?.list(|_| false).await?.is_empty();
+            let has_objects = !is_checked(&name) || !self.folder(&name)?.list(|_| false).await?.is_empty();
             Ok(has_objects.then_some(name))
         };
         let found: Vec<_> =

@@ -2,7 +2,7 @@
 
 use super::{EPOCH_MS, Span, World};
 use crate::earlier::Earlier;
-use base::Timestamp;
+use base::{Rng, Timestamp};
 
 /// All that is in an archive happened before this.
 const BEFORE: Span = Span::from_secs(120);
