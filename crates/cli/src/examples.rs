@@ -37,6 +37,7 @@ ottla job guard > guard.sql
 ottla job forget-sources shop
 ottla job delete totals
 ottla redrive orders --dry-run
+ottla group create mailers mails --share   # it gets every record from now on
 ottla group list
 ottla group describe billing   # committed offset, log end offset and lag of each partition
 ottla group reset billing orders --to beginning --dry-run

@@ -119,8 +119,6 @@ pub fn run(options: Options) -> Result<(), ServerError> {
         let Some(booted) = process.open_directory(&boot, &mut lifecycle).await? else { return Ok(()) };
         booted.shared.loggers.start(logging.levels, Box::new(logging.filter), logging.recent);
         booted.shared.keep_disk_reserve();
-        let temporary = data_dir::unnamed(&boot.fixed).map(|dir| data_dir::temporary(&dir));
-        booted.shared.health.set_part(broker::health::Check::Settings, "directory", temporary);
         let node = Running::start(*booted, &process)?;
         let encrypted = process.listening.iter().filter_map(|listening| listening.tls.clone());
         let encrypted: Vec<_> = encrypted.chain(http_tls).collect();
@@ -314,6 +312,8 @@ impl Process {
         loop {
             let founding = match broker::open(boot.clone(), self.clock.now()).map_err(failed)? {
                 OpenedDirectory::Node(booted) => {
+                    let temporary = data_dir::unnamed(&boot.fixed).map(|dir| data_dir::temporary(&dir));
+                    booted.shared.health.set_part(broker::health::Check::Settings, "directory", temporary);
                     return Ok(Some(booted));
                 }
                 OpenedDirectory::Founding(founding) => founding,

@@ -83,6 +83,19 @@ fn the_segments_of_an_earlier_release_go_by_their_timestamps() {
 }
 
 #[test]
+fn the_directory_of_an_earlier_release_gets_the_file_only_at_level_17() {
+    for (level, has_file) in [(16, false), (17, true)] {
+        let mut site = one_node(&format!("{FILE} {}={level}", crate::test_cluster::EARLIER_LEVEL));
+        backfill(&mut site);
+        site.kill(1, 100);
+        site.disk(1).remove("arrival-times").unwrap();
+        site.bring_up(1);
+        backfill(&mut site).run(3_000);
+        assert_eq!(site.disk(1).list("").unwrap().iter().any(|file| file.name == "arrival-times"), has_file);
+    }
+}
+
+#[test]
 fn a_new_replica_keeps_a_backfill_at_least_as_long_as_its_source() {
     let mut site = Site::start(&[FILE; 2]);
     site.create("t", &[1], "");

@@ -21,6 +21,7 @@ pub(super) struct Disks {
     next_survey: Instant,
     /// Until the directories may use it.
     journal: Option<JournalPlan>,
+    stores_arrivals: bool,
 }
 
 impl Disks {
@@ -30,8 +31,11 @@ impl Disks {
 }
 
 impl Storage {
-    /// Lets the directories use journals once no rollback can bring a release that ignores them.
-    pub(super) fn start_journals(&mut self) {
+    /// Lets the directories use journals and store arrival times, once no rollback can bring a release without them.
+    pub(super) fn use_finalized_formats(&mut self) {
+        if self.image.has_level_17() && !std::mem::replace(&mut self.disks.stores_arrivals, true) {
+            self.shared.directories.online().for_each(|dir| dir.store_arrivals());
+        }
         let is_finalized = |_: &mut _| self.image.feature_level(OTTLA_VERSION) >= JOURNAL_LEVEL;
         if let Some(plan) = self.disks.journal.take_if(is_finalized) {
             self.shared.directories.online().for_each(|dir| dir.use_journal(plan));

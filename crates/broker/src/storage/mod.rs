@@ -185,7 +185,7 @@ impl Storage {
         assert_eq!(number, self.published + 1, "updates keep their order");
         (self.image, self.departures, self.published) = (image, departures, number);
         (self.is_current, self.is_registered) = (is_current, is_registered);
-        self.start_journals();
+        self.use_finalized_formats();
         match change {
             Change::Metadata(delta) => self.apply_delta(&delta, now, fx),
             Change::Departures => self.publish(self.view.replicas.clone(), ViewChanges::default(), fx),

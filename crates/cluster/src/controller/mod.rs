@@ -395,12 +395,8 @@ impl Machine for Controller {
             Command::Heartbeat(heartbeat) => lifecycle::heartbeat(image, soft, now, heartbeat, &mut records),
             Command::FenceBroker { id } => lifecycle::fence(image, soft, id, &mut records),
             Command::ExpireSessions => {
-                let (reply, next) = lifecycle::expire(image, soft, now, &mut records);
-                // One kind of change at a time, because neither sees the records of the other.
-                if records.is_empty() {
-                    handovers::force_overdue(image, soft, now.mono, &mut records);
-                }
-                wake_at = next.into_iter().chain(soft.handovers.next()).min();
+                let (reply, next) = expire(image, soft, now, &mut records);
+                wake_at = next;
                 reply
             }
             Command::AlterPartitions { broker, epoch, changes } => {
@@ -440,12 +436,7 @@ impl Machine for Controller {
             Command::AlterSqlJob(change) => Reply::Done(sql_jobs::alter(image, soft, change, &mut records)),
             Command::Delegation(command) => delegation::decide(image, soft, now.wall, command, &mut records),
         };
-        demotion::reconcile(image, soft, &mut records);
-        if handovers::defer(image, soft, now.mono, &mut records) {
-            wake_at = wake_at.into_iter().chain(soft.handovers.next()).min();
-        }
-        eligibility::reconcile(image, soft, &mut records);
-        records.extend(suspension::is_due(image, soft).then(suspension::record));
+        let wake_at = wake_at.into_iter().chain(reconcile(image, soft, now, &mut records)).min();
         Decision { records, replies: alloc::vec![(token, reply)], wake_at }
     }
 
@@ -454,6 +445,35 @@ impl Machine for Controller {
             image.replay(record, &mut Delta::default());
         }
     }
+}
+
+/// Fences a broker, or else completes the overdue handovers. Only one kind of change is made, because neither sees the records of
+/// the other. Returns when the next one may be due.
+fn expire(
+    image: &Image,
+    soft: &mut VolatileState,
+    now: Now,
+    records: &mut Vec<Record>,
+) -> (Reply, Option<Instant>) {
+    let (reply, next) = lifecycle::expire(image, soft, now, records);
+    if records.is_empty() {
+        handovers::force_overdue(image, soft, now.mono, records);
+    }
+    (reply, next.into_iter().chain(soft.handovers.next()).min())
+}
+
+/// Completes a decision with what follows from it. Returns when a handover that it begins is overdue.
+fn reconcile(
+    image: &Image,
+    soft: &mut VolatileState,
+    now: Now,
+    records: &mut Vec<Record>,
+) -> Option<Instant> {
+    demotion::reconcile(image, soft, records);
+    let has_handover = handovers::defer(image, soft, now.mono, records);
+    eligibility::reconcile(image, soft, records);
+    records.extend(suspension::is_due(image, soft).then(suspension::record));
+    has_handover.then(|| soft.handovers.next()).flatten()
 }
 
 impl VolatileState {

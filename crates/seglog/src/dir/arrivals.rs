@@ -31,33 +31,49 @@ pub(super) struct ArrivalTimes {
     /// Each log's entries are in the order of their offsets.
     logs: BTreeMap<PartitionKey, Vec<StoredArrival>>,
     is_unsaved: bool,
+    /// Whether the file may be written: see [`LogDir::store_arrivals`].
+    is_stored: bool,
 }
 
 impl ArrivalTimes {
-    /// Reads the file, or creates it before anything is appended. A corrupt file counts as empty. Waits for the device.
+    /// Reads the file, or creates it in a new directory. A corrupt file counts as empty. Waits for the device.
     pub(super) fn open(disk: &dyn Disk, points: &FlushPoints) -> Result<Self, DiskError> {
         if let Some(sealed) = read_small(disk, ARRIVAL_TIMES)? {
-            return Ok(Self { logs: decode(&sealed).unwrap_or_default(), is_unsaved: false });
+            return Ok(Self {
+                logs: decode(&sealed).unwrap_or_default(),
+                is_unsaved: false,
+                is_stored: true,
+            });
         }
         let existing = points.iter().map(|(key, point)| {
             (key, vec![StoredArrival { end: point.end, epoch: point.last_epoch, time: Timestamp::NONE }])
         });
-        let logs = existing.collect();
-        match write_small(disk, ARRIVAL_TIMES, &encode(&logs)) {
-            // A node has to start on a full disk (rule B10).
-            Err(error) if error.is_retriable() => Ok(Self { logs, is_unsaved: true }),
-            written => written.map(|()| Self { logs, is_unsaved: false }),
+        let mut times = Self { logs: existing.collect(), is_unsaved: true, is_stored: points.is_empty() };
+        if times.is_stored {
+            match write_small(disk, ARRIVAL_TIMES, &encode(&times.logs)) {
+                Ok(()) => times.is_unsaved = false,
+                // A node has to start on a full disk (rule B10).
+                Err(error) if error.is_retriable() => {}
+                Err(error) => return Err(error),
+            }
         }
+        Ok(times)
     }
 }
 
 impl LogDir {
+    /// Lets a directory of an earlier release have the file, once no rollback to that release is possible.
+    pub fn store_arrivals(&self) {
+        self.arrivals().is_stored = true;
+    }
+
     /// Stores what [`crate::Log::report_arrivals`] has changed. Waits for the device.
     ///
     /// # Errors
     /// As the disk. The directory is fenced if that is the error's consequence.
     pub fn save_arrivals(&self) -> Result<(), DiskError> {
-        if !self.arrivals().is_unsaved || self.fenced().is_some() {
+        let is_due = |times: MutexGuard<'_, ArrivalTimes>| times.is_stored && times.is_unsaved;
+        if !is_due(self.arrivals()) || self.fenced().is_some() {
             return Ok(());
         }
         // Deleted logs have no flush point. Logs take the other lock, so it is not held while this one is awaited.
