@@ -484,6 +484,11 @@ impl TestCluster {
         self.connect_by(id - 1, PEER)
     }
 
+    /// Connects to any listener, as a client does.
+    pub(crate) fn connect_to_listener(&mut self, id: usize, listener: &str) -> ConnId {
+        self.connect_by(id - 1, listener)
+    }
+
     /// Sends a request over a connection that is open.
     pub(crate) fn send_on<R: Request>(
         &mut self,

@@ -14,7 +14,7 @@ use std::sync::atomic::Ordering;
 /// Whether Kafka clients have to authenticate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClientAuthentication {
-    /// All listeners for clients require a login or a certificate.
+    /// All listeners for clients require a login or a certificate, except perhaps additional ones on loopback.
     Required,
     /// At least one accepts anonymous clients.
     Optional,

@@ -19,6 +19,9 @@ impl Reactor {
         if raw.caller.node.is_some() || raw.caller.principal != Principal::ANONYMOUS || planted!(E30) {
             return false;
         }
+        if self.view.node.config.listeners.is_for_anonymous_clients(&raw.caller.listener) {
+            return false;
+        }
         let reason = match self.view.client_authentication() {
             ClientAuthentication::Optional => return false,
             ClientAuthentication::Unknown if is_quorum_check(raw) => return false,

@@ -64,6 +64,18 @@ fn the_listener_between_nodes_serves_no_anonymous_client() {
 }
 
 #[test]
+fn an_anonymous_listener_on_loopback_opens_no_other() {
+    let local = "listeners=PLAINTEXT://node-1:9092,CONTROLLER://node-1:9093,LOCAL://localhost:9094 \
+        listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT,LOCAL:PLAINTEXT";
+    let mut site = Site::start(&[&format!("{SASL} {local}")]);
+    assert!(!creates_topics(&mut site));
+    let conn = site.connect_to_listener(1, "LOCAL");
+    site.send_on((1, conn), 4, &MetadataRequest::default());
+    site.run(3_000);
+    assert!(site.has_response(1, conn));
+}
+
+#[test]
 fn a_dedicated_controller_goes_by_the_listeners_of_its_brokers() {
     for (file, is_open) in [("", true), (SASL, false)] {
         let mut cluster = TestCluster::of_files(&[pairs(CONTROLLER)]);

@@ -167,6 +167,12 @@ impl AclSet {
         own.into_iter().chain(everybodys).chain(of_groups).chain(of_roles)
     }
 
+    /// True if any rule has a principal of this name.
+    #[must_use]
+    pub fn mentions(&self, principal_name: &str) -> bool {
+        self.rules.values().any(|principals| principals.contains_key(principal_name))
+    }
+
     /// True if any rule, for whomever it is, has a pattern that matches the resource.
     pub(super) fn is_ruled(&self, resource: ResourceType, name: &str) -> bool {
         self.counts.get(&resource).is_some_and(|patterns| patterns.matching(name).next().is_some())

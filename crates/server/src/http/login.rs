@@ -171,16 +171,17 @@ impl State {
         Some(user)
     }
 
-    /// Requires a login if all listeners for clients do. With an authorizer, [`Self::may`] decides for each resource instead.
+    /// Requires a login if all listeners for clients do. If an ACL names the anonymous user, [`Self::may`] decides for each
+    /// resource instead.
     pub(super) fn check_login(&self, caller: &Caller) -> Result<(), Refused> {
         let view = self.view();
         if caller.principal != Principal::ANONYMOUS {
             return Ok(());
         }
+        let has_acls =
+            view.node.config.authorizer.is_some() && view.image.acls.mentions(&caller.principal.name);
         match view.client_authentication() {
-            ClientAuthentication::Required if view.node.config.authorizer.is_none() => {
-                Err(login_needed("A login is needed.\n"))
-            }
+            ClientAuthentication::Required if !has_acls => Err(login_needed("A login is needed.\n")),
             ClientAuthentication::Unknown => {
                 Err(Box::new(plain(StatusCode::SERVICE_UNAVAILABLE, "This controller has no broker yet.\n")))
             }
@@ -218,12 +219,17 @@ impl State {
             return Ok(());
         }
         self.view().node.audit.refused(caller, operation, resource, name);
-        let text = format!("{} lacks the permission {operation} on {resource} {name}.\n", caller.principal);
-        Err(if caller.principal == Principal::ANONYMOUS {
-            login_needed(&text)
-        } else {
-            Box::new(plain(StatusCode::FORBIDDEN, text))
-        })
+        Err(lacks(caller, &format!("{operation} on {resource} {name}")))
+    }
+}
+
+/// The refusal of a client that lacks a permission.
+pub(super) fn lacks(caller: &Caller, permission: &str) -> Refused {
+    let text = format!("{} lacks the permission {permission}.\n", caller.principal);
+    if caller.principal == Principal::ANONYMOUS {
+        login_needed(&text)
+    } else {
+        Box::new(plain(StatusCode::FORBIDDEN, text))
     }
 }
 

@@ -1,7 +1,7 @@
 //! The schema registry by HTTP: rights, headers, and schemas by id, which never change and are kept here for a moment.
 
 use super::connections::{Answer, HttpClient, Refused, Service, body, plain, typed};
-use super::{HttpState, State, rebinding};
+use super::{HttpState, State, login, rebinding};
 use base::{Instant, Span};
 use broker::audit::Change;
 use broker::{CLUSTER_NAME, Caller, Operation, ResourceType, SchemaCall, SchemaCallback, SchemasMail};
@@ -214,13 +214,14 @@ fn check(node: &State, caller: &Caller, request: &api::Request) -> Result<(), Re
     }
 }
 
-/// A schema by its id is shown to clients that may read a subject that has it.
+/// A schema by its id is shown to clients that may read a subject that has it. Others do not learn the topics' names.
 fn check_subjects(node: &State, caller: &Caller, response: &Response) -> Result<(), Refused> {
     let may_read =
         |subject: &String| node.may(caller, Operation::Describe, ResourceType::Topic, topic_of(subject));
     match response.subjects.first() {
         Some(first) if !response.subjects.iter().any(may_read) => {
-            node.authorize(caller, Operation::Describe, ResourceType::Topic, topic_of(first))
+            node.view().node.audit.refused(caller, Operation::Describe, ResourceType::Topic, topic_of(first));
+            Err(login::lacks(caller, "Describe on a topic that uses this schema"))
         }
         Some(_) | None => Ok(()),
     }

@@ -92,7 +92,14 @@ fn no_route_serves_an_anonymous_client_by_permissions_that_all_users_have() {
             assert_eq!(ask(request), 401, "{request} with {authorizer:?} {listeners:?}");
         }
         assert_eq!(ask("GET /health/live"), 200);
-        for request in ["GET /subjects", "GET /subjects/t-value/versions", "DELETE /subjects/t-value"] {
+        for request in [
+            "GET /subjects",
+            "GET /subjects/t-value/versions",
+            "GET /config",
+            "GET /contexts",
+            "GET /schemas/ids/1",
+            "DELETE /subjects/t-value",
+        ] {
             assert_eq!(
                 status(site.send(request, "", "")),
                 401,

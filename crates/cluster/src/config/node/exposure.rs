@@ -135,6 +135,11 @@ mod tests {
     }
 
     #[test]
+    fn an_additional_anonymous_listener_on_loopback_is_no_excuse() {
+        assert!(error("listeners=CLIENTS://:9092,PLAINTEXT://127.0.0.1:9094,CONTROLLER://:9093").is_some());
+    }
+
+    #[test]
     fn tls_counts_only_if_it_requires_a_certificate() {
         let tls = "listener.security.protocol.map=CLIENTS:SASL_PLAINTEXT,CONTROLLER:SSL\nssl.keystore.location=node.pem
             ssl.truststore.location=ca.pem";

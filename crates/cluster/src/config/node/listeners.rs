@@ -189,16 +189,20 @@ impl ListenerConfig {
             || self.tls.get(name).is_some_and(|tls| tls.client_certificates == ClientCertificates::Required)
     }
 
-    /// True if there are listeners for clients, and all of them demand a login or a certificate.
+    /// True if there are listeners for clients, and all of them demand a login or a certificate. Those on loopback count only
+    /// if there are no others, because what they allow says nothing about other hosts.
     #[must_use]
     pub fn authenticates_clients(&self) -> bool {
-        let mut names = self
-            .all
-            .iter()
-            .map(|listener| &listener.name)
-            .filter(|name| !self.is_controller_listener(name))
-            .peekable();
-        names.peek().is_some() && names.all(|name| self.authenticates(name))
+        let for_clients = self.all.iter().filter(|listener| !self.is_controller_listener(&listener.name));
+        let (local, remote): (Vec<_>, Vec<_>) = for_clients.partition(|listener| is_loopback(&listener.host));
+        let deciding = if remote.is_empty() { local } else { remote };
+        !deciding.is_empty() && deciding.iter().all(|listener| self.authenticates(&listener.name))
+    }
+
+    /// True for a listener that is meant for anonymous clients.
+    #[must_use]
+    pub fn is_for_anonymous_clients(&self, name: &str) -> bool {
+        self.named(name).is_some() && !self.is_controller_listener(name) && !self.authenticates(name)
     }
 
     /// A broker has a listener for clients.
