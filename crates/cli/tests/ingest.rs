@@ -127,6 +127,23 @@ fn one_key_writes_once_across_nodes_and_restarts() {
 }
 
 #[test]
+fn a_key_outlasts_its_records_and_their_replica() {
+    let site = Site::new();
+    let (cluster, _) = site.start_three("data");
+    let post = || {
+        let mut socket = TcpStream::connect(cluster.http_address(0)).unwrap();
+        write!(socket, "POST /topics/t HTTP/1.0\r\n{KEY}\r\nContent-Length: 1\r\n\r\n1").unwrap();
+        response(socket)
+    };
+    cluster.ok("topic create t -p 1 --replication-factor 1");
+    eventually(post, |it| *it == written(1));
+    cluster.trim("t", 1);
+    cluster.ok(&format!("topic move t --to {} --wait", cluster.leader("t").0 % 3 + 1));
+    eventually(post, |it| *it == written(1));
+    eventually(|| cluster.extent("t"), |log| *log == Some(1..1));
+}
+
+#[test]
 fn a_retry_after_a_closed_connection_repeats_no_record() {
     let node = Node::new();
     // Each record needs a write of its own, so the connection closes in the middle of the request.

@@ -45,11 +45,12 @@ pub(crate) async fn ingest<C: Cluster>(
     if first.is_none() {
         let producer = keys.take_producer(&session).await?;
         let plan = plan(layout, Some(producer)).inspect_err(|_| keys.release_producer(producer))?;
-        let own = Claim { request: content, producer, layout };
+        let own = Claim { request: content, producer, layout, is_complete: false };
         first = Some(keys.claim(&session, key, own).await?);
         if first == Some(own) {
             let (response, is_complete) = send(&session, &topic, plan, Attempt::First).await;
             if is_complete {
+                keys.complete(&session, key, own).await;
                 keys.release_producer(producer);
             }
             return Ok(response);
@@ -59,7 +60,15 @@ pub(crate) async fn ingest<C: Cluster>(
         let says = "This Idempotency-Key was used with another body or key field. Nothing was written. Use a new Idempotency-Key for each new request";
         return Err(Problem::new(422, "IDEMPOTENCY_KEY_REUSED", says));
     };
-    Ok(send(&session, &topic, plan(first.layout, Some(first.producer))?, Attempt::Repetition).await.0)
+    let mut plan = plan(first.layout, Some(first.producer))?;
+    if first.is_complete {
+        plan.batches.clear();
+    }
+    let (response, is_complete) = send(&session, &topic, plan, Attempt::Repetition).await;
+    if is_complete && !first.is_complete {
+        keys.complete(&session, key, first).await;
+    }
+    Ok(response)
 }
 
 /// The writes of a request.

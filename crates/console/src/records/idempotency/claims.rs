@@ -5,8 +5,8 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use std::collections::{BTreeMap, VecDeque};
 
-/// The table has the claims among this many of the latest offsets.
-pub(super) const CLAIMS_MAX: i64 = 500_000;
+/// The table has the claims among this many of the latest offsets. A request has two.
+pub(super) const CLAIMS_MAX: i64 = 1_000_000;
 
 /// The first half of a SHA-256 hash, so that the size of a claim does not depend on the request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -19,6 +19,8 @@ pub(in crate::records) struct Claim {
     pub(in crate::records) request: Digest,
     pub(in crate::records) producer: Producer,
     pub(in crate::records) layout: Layout,
+    /// Whether all records are acknowledged. The claim is appended again to say so.
+    pub(in crate::records) is_complete: bool,
 }
 
 /// An idempotent producer. The sequence numbers of a request begin at zero in each partition.
@@ -66,7 +68,9 @@ impl Claims {
     /// Takes the next claim of the log.
     pub(super) fn replay(&mut self, offset: i64, key: Digest, claim: Claim) {
         self.forget_before(offset + 1 - CLAIMS_MAX);
-        if !self.first.contains_key(&key) || planted!(C22) {
+        if let Some(first) = self.first.get_mut(&key).filter(|_| !planted!(C22)) {
+            first.is_complete |= claim.is_complete && claim.producer == first.producer;
+        } else {
             self.first.insert(key, claim);
             self.offsets.push_back((offset, key));
         }
@@ -85,7 +89,12 @@ mod tests {
 
     fn claim(id: i64) -> Claim {
         let layout = Layout { partitions: 1, spread: 0, batch_bytes_max: 1_000 };
-        Claim { request: Digest::of(&[b"body"]), producer: Producer { id, epoch: 0 }, layout }
+        Claim {
+            request: Digest::of(&[b"body"]),
+            producer: Producer { id, epoch: 0 },
+            layout,
+            is_complete: false,
+        }
     }
 
     #[test]

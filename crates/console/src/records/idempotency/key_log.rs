@@ -23,7 +23,7 @@ const RETRY_AFTER: Span = Span::from_millis(50);
 const CONFIGS: [(&str, &str); 6] = [
     ("cleanup.policy", "delete"),
     ("compression.type", "uncompressed"),
-    ("retention.bytes", "268435456"),
+    ("retention.bytes", "536870912"),
     ("retention.ms", "86400000"),
     ("segment.bytes", "33554432"),
     ("segment.ms", "3600000"),

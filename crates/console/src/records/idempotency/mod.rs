@@ -2,8 +2,9 @@
 //!
 //! Before a request writes, it appends a [`Claim`] to an internal topic, which every node reads ([`key_log`]). The first claim
 //! of a key counts (C22). It fixes the batches of the request and the id and epoch of their idempotent producer. Every
-//! repetition sends the same batches, and the partitions' leaders drop those that they have. So no outcome is stored, and a
-//! write with an unknown outcome is as safe to repeat as any other.
+//! repetition sends the same batches, and the partitions' leaders drop those that they have. So a write with an unknown
+//! outcome is as safe to repeat as any other. A partition can forget a producer, for example with its records, so a request that
+//! is complete also stores that, and its repetitions send nothing.
 //!
 //! A producer id per request would exhaust the partitions' limit of producers. So a node uses an id again with the next epoch,
 //! but only after all batches of its request are acknowledged. A repetition that is refused for its old epoch is therefore
@@ -50,6 +51,11 @@ impl IdempotencyKeys {
         claim: Claim,
     ) -> Result<Claim, Problem> {
         self.log.append(&as_node(session), key, claim).await.map_err(unavailable)
+    }
+
+    /// Stores that all records of a claim are acknowledged. If that fails, the partitions still drop a repetition.
+    pub(super) async fn complete<C: Cluster>(&self, session: &Session<C>, key: Digest, claim: Claim) {
+        drop(self.log.append(&as_node(session), key, Claim { is_complete: true, ..claim }).await);
     }
 
     /// A producer id and epoch that no request has used.
