@@ -8,6 +8,7 @@ const SEGMENT: &str = "topics/b-0/00000000000000000000.0.log";
 fn a_damaged_backup_is_refused_before_anything_is_written() {
     let site = Site::new();
     let (old, new) = (site.start("old"), site.start("new"));
+    let first_producer = new.new_producer_id();
     for topic in ["a", "b"] {
         old.ok(&format!("topic create {topic} -p 1"));
         old.write(topic, 0..100, "value");
@@ -33,7 +34,7 @@ fn a_damaged_backup_is_refused_before_anything_is_written() {
     }
     new.says("backup restore none", 3, "does not exist");
     new.says("backup restore old", 1, "is not a backup");
-    assert_eq!((new.extent("a"), new.new_producer_id()), (None, 0));
+    assert_eq!((new.extent("a"), new.new_producer_id()), (None, first_producer + 1));
 
     new.says("backup create backup", 1, "use another directory");
     old.says("backup create new", 1, "is not a backup, and not empty");

@@ -212,6 +212,7 @@ fn the_operator_decides_a_transaction_whose_outcome_is_lost() {
         let site = Site::new();
         let node = site.start("data");
         node.ok("topic create t -p 1");
+        let producer = node.new_producer_id() + 1;
         node.transact("t", &[Some(true)]);
         node.stop();
         site.edit("data/t-0/00000000000000000000.log", |bytes| *bytes.last_mut().unwrap() ^= 1);
@@ -221,7 +222,11 @@ fn the_operator_decides_a_transaction_whose_outcome_is_lost() {
         site.edit("data/t-0/00000000000000000000.log", |bytes| {
             bytes.iter_mut().rev().take(30).for_each(|byte| *byte = 7)
         });
-        site.says("storage repair data", 4, "the transaction t-0@0 of producer 0 has lost its outcome");
+        site.says(
+            "storage repair data",
+            4,
+            &format!("the transaction t-0@0 of producer {producer} has lost its outcome"),
+        );
         site.says("storage repair data --commit t-0@0 --abort t-0@0", 2, "contradicts");
         site.says(&format!("storage repair data {options}"), 0, "gets its outcome from");
         let node = site.start("data");
@@ -236,6 +241,7 @@ fn the_operator_decides_a_transaction_that_may_have_ended_in_a_gap() {
         let site = Site::new();
         let node = site.start("data");
         node.ok("topic create t -p 1");
+        let producer = node.new_producer_id() + 1;
         node.transact("t", &[None, None, Some(false)]);
         node.stop();
         site.edit("data/t-0/00000000000000000000.log", |bytes| {
@@ -243,7 +249,7 @@ fn the_operator_decides_a_transaction_that_may_have_ended_in_a_gap() {
             bytes[size..2 * size].fill(0);
         });
         std::fs::remove_file(site.path("data/t-0/00000000000000000004.snapshot")).unwrap();
-        site.says("storage repair data", 4, "t-0@0 of producer 0 may have ended in a gap");
+        site.says("storage repair data", 4, &format!("t-0@0 of producer {producer} may have ended in a gap"));
         site.says("storage repair data --commit all", 4, "or else --continue t-0@0");
         site.says(&format!("storage repair data {option}"), 0, option);
         let node = site.start("data");
