@@ -80,23 +80,31 @@ impl Connect {
     /// A consumer and a producer that give up as soon as the other commands. They move committed records between topics,
     /// up to the size that a broker accepts by default.
     pub(crate) fn clients(&self) -> Done<(Consumer, Producer)> {
+        let cluster = self.settings()?;
+        let bootstrap = cluster.bootstrap.clone();
+        let consumer = ConsumerSettings {
+            cluster,
+            isolation: client::Isolation::ReadCommitted,
+            ..ConsumerSettings::new(bootstrap)
+        };
+        Ok((Consumer::new(consumer), self.producer(client::Codec::default())?))
+    }
+
+    /// The producer of [`Self::clients`] with a codec.
+    pub(crate) fn producer(&self, codec: client::Codec) -> Done<Producer> {
         const BYTES_MAX: usize = 100 << 20;
         let cluster = self.settings()?;
         let (bootstrap, timeout) = (cluster.bootstrap.clone(), cluster.request_timeout);
-        let consumer = ConsumerSettings {
-            cluster: cluster.clone(),
-            isolation: client::Isolation::ReadCommitted,
-            ..ConsumerSettings::new(bootstrap.clone())
-        };
         let producer = ProducerSettings {
             cluster,
+            codec,
             delivery_timeout: timeout,
             metadata_timeout: timeout,
             request_bytes_max: BYTES_MAX,
             buffer_bytes: BYTES_MAX,
             ..ProducerSettings::new(bootstrap)
         };
-        Ok((Consumer::new(consumer), Producer::new(producer)))
+        Ok(Producer::new(producer))
     }
 
     pub(crate) fn admin(&self) -> Done<Admin> {

@@ -67,7 +67,9 @@ impl Redrive {
             }
         }
         let (consumer, producer) = self.connect.clients()?;
-        let (mut open, mut sender) = (progress.ranges(), Sender::new(&admin, producer, &self.topic));
+        let compressing = self.connect.producer(client::Codec::Zstd)?;
+        let (mut open, mut sender) =
+            (progress.ranges(), Sender::new(&admin, producer, compressing, &self.topic));
         let job = self.find_job(&admin).await;
         sender.has_job = job.is_some();
         let name = |partition: i32| TopicPartition { topic: from.as_str().into(), partition };

@@ -1,9 +1,9 @@
 //! Whether a client may do something: the one trait that decides, and who implements it.
 
 use crate::node::caller::Caller;
-use cluster::Image;
 use cluster::acl::Policy;
-use cluster::config::{DEAD_LETTERS_ENABLE_KEY, NodeConfig, ResourceKind, SqlJob};
+use cluster::config::{NodeConfig, SqlJob};
+use cluster::{Image, dead_letters};
 use core::fmt::Debug;
 use std::sync::Arc;
 
@@ -49,11 +49,8 @@ impl StandardAuthorizer {
 }
 
 fn is_namesake_of_dead_letters(image: &Image, topic: &str) -> bool {
-    let takes_dead_letters = || {
-        let settings = image.overrides(ResourceKind::Topic, topic);
-        settings.and_then(|set| set.get(DEAD_LETTERS_ENABLE_KEY)).is_some_and(|value| value == "true")
-    };
-    cluster::dead_letters::source_of(topic).is_some() && image.topic(topic).is_some() && !takes_dead_letters()
+    dead_letters::source_of(topic)
+        .is_some_and(|source| image.topic(topic).is_some() && dead_letters::find(image, source).is_none())
 }
 
 impl Authorizer for StandardAuthorizer {
@@ -159,6 +156,7 @@ mod tests {
     #[test]
     fn a_users_topic_with_the_name_of_a_dead_letter_topic_keeps_its_own_acls() {
         use cluster::acl::{Acl, PatternType, Permission};
+        use cluster::config::{DEAD_LETTERS_ENABLE_KEY, ResourceKind};
         use cluster::{Delta, Record, Resource};
         let (authorizer, mut image) = (chosen(&config(&[CLASS])), Image::new(Uuid([1; 16])));
         let (operation, resource, name) = (Operation::Read, ResourceType::Topic, "__dlq.t");

@@ -107,6 +107,18 @@ fn without_their_rules_a_queue_would_drop_records() {
 }
 
 #[test]
+fn dead_letters_are_deleted_with_their_topic_and_a_namesake_is_not() {
+    let mut worker = default_worker();
+    worker.fetch(Some(Reject));
+    worker.site.run(500);
+    let site = &mut worker.site;
+    assert!(letters_in(site, "__dlq.t").is_some());
+    assert_eq!([site.create("u", &[1], ""), site.create("__dlq.u", &[1], "")], [0; 2]);
+    assert_eq!([site.delete("t"), site.delete("u")], [0; 2]);
+    assert_eq!(["__dlq.t", "__dlq.u"].map(|topic| site.shape(topic).is_some()), [false, true]);
+}
+
+#[test]
 fn dead_letters_wait_while_their_name_is_taken() {
     for (taken, why) in [("__dlq.t", "needs errors.deadletterqueue.group.enable"), ("__dlq_t", "collides")] {
         let mut worker = default_worker();

@@ -19,6 +19,8 @@ const OVERHEAD: usize = 24;
 pub(super) struct Sender<'a> {
     admin: &'a Admin,
     producer: Producer,
+    /// For records that are too large without compression, which their first producer may have used.
+    compressing: Producer,
     topic: &'a str,
     /// The oldest timestamp that is kept, by topic.
     oldest: BTreeMap<String, Timestamp>,
@@ -35,14 +37,22 @@ pub(super) struct Sender<'a> {
 enum Unsent {
     /// The cause is in the record, or in another one of its batch.
     Refused(String),
+    /// The batch exceeds the topic's limit.
+    TooLarge(String),
     Failed(Failure),
 }
 
 impl<'a> Sender<'a> {
-    pub(super) const fn new(admin: &'a Admin, producer: Producer, topic: &'a str) -> Self {
+    pub(super) const fn new(
+        admin: &'a Admin,
+        producer: Producer,
+        compressing: Producer,
+        topic: &'a str,
+    ) -> Self {
         Self {
             admin,
             producer,
+            compressing,
             topic,
             oldest: BTreeMap::new(),
             sent: 0,
@@ -88,14 +98,17 @@ impl<'a> Sender<'a> {
         let mut result = Ok(());
         for ((at, record), delivery) in round.into_iter().zip(deliveries) {
             let (topic, mut outcome) = (record.topic.clone(), delivery.await);
-            if matches!(outcome, Err(Unsent::Refused(_))) && result.is_ok() {
-                outcome = begin(&self.producer, record).await.await;
+            if matches!(outcome, Err(Unsent::Refused(_) | Unsent::TooLarge(_))) && result.is_ok() {
+                outcome = begin(&self.producer, record.clone()).await.await;
+            }
+            if matches!(outcome, Err(Unsent::TooLarge(_))) && result.is_ok() {
+                outcome = begin(&self.compressing, record).await.await;
             }
             progress.tried(at, outcome.is_err());
             match outcome {
                 Ok(()) => self.sent += 1,
                 Err(_) if result.is_err() => {}
-                Err(Unsent::Refused(why)) => {
+                Err(Unsent::Refused(why) | Unsent::TooLarge(why)) => {
                     self.refused += 1;
                     note(&format!(
                         "{topic} refuses the dead letter at partition {}, offset {}: {why}",
@@ -186,10 +199,14 @@ async fn outcome(queued: Result<client::Deliver, client::SendError>) -> Result<(
     use ErrorCode::{CorruptMessage, InvalidRecord, InvalidTimestamp, MessageTooLarge, RecordListTooLarge};
     match queued.map_err(|error| Unsent::Refused(error.to_string()))?.await {
         Ok(_) => Ok(()),
+        Err(error @ ProduceError::Refused { code: MessageTooLarge, .. }) => Err(Unsent::TooLarge(format!(
+            "{}. Raise the topic's max.message.bytes",
+            error.to_string().trim_end_matches('.')
+        ))),
         Err(
             error @ (ProduceError::UnknownPartition { .. }
             | ProduceError::Refused {
-                code: CorruptMessage | InvalidRecord | InvalidTimestamp | MessageTooLarge | RecordListTooLarge,
+                code: CorruptMessage | InvalidRecord | InvalidTimestamp | RecordListTooLarge,
                 ..
             }),
         ) => Err(Unsent::Refused(error.to_string())),

@@ -92,6 +92,21 @@ fn without_any_setting_a_rejected_record_is_kept_reported_and_redriven() {
 }
 
 #[test]
+fn a_record_that_only_fits_with_compression_is_redriven() {
+    let site = Site::new();
+    let node = site.start("data");
+    node.ok("topic create t -p 1 -c max.message.bytes=2000");
+    node.ok("group create g t --share");
+    node.write("t", 0..9, "value");
+    let large = "x".repeat(20_000);
+    node.feed("produce t --compression gzip", &format!("{large}\n"));
+    accept_all_but(&node, 9, Acknowledgement::Reject);
+    eventually(|| node.extent("__dlq.t"), |log| *log == Some(0..1));
+    node.ok("redrive t --group g");
+    assert_eq!(node.ok("consume t -G g --share -e -f %v"), large);
+}
+
+#[test]
 fn aborted_records_are_delivered_only_on_request() {
     let site = Site::new();
     let node = site.start("data");
