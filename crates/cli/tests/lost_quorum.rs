@@ -175,7 +175,7 @@ fn quorum_id(said: &str) -> &str {
 #[test]
 fn one_of_three_nodes_serves_all_records_again_and_the_former_voters_stay_out() {
     let mut cluster = Cluster::new(&[BOTH; 3]);
-    cluster.says("topic create orders -p 3 --replication-factor 3", 0, "");
+    cluster.says("topic create orders -p 3 --replication-factor 3 -c min.insync.replicas=1", 0, "");
     cluster.says("topic create ledger -p 1 --replication-factor 3 -c min.insync.replicas=2", 0, "");
     cluster.produce("orders", 3, 0..300);
     assert_eq!(cluster.says("consume orders --group billing -o beginning -e", 0, "").lines().count(), 900);
@@ -321,7 +321,7 @@ fn a_broker_does_not_join_a_restored_controller_whose_term_is_higher() {
 #[test]
 fn a_survivor_outside_the_isr_names_what_may_be_lost_and_a_replica_that_returns_warns_of_it() {
     let mut cluster = Cluster::new(&[BOTH; 3]);
-    cluster.says("topic create orders -p 3 --replication-factor 3", 0, "");
+    cluster.says("topic create orders -p 3 --replication-factor 3 -c min.insync.replicas=1", 0, "");
     cluster.produce("orders", 3, 0..300);
     cluster.signal("-TERM", &[1]);
     cluster.bootstrap = 2;
