@@ -23,22 +23,22 @@ MAILS = [b"mail %d" % number for number in range(100)]
 
 
 class ClusterOfTheManual(Cluster):
-    def start(self, node):
+    def start(self, node, environment=None):
         text = MANUAL.read_text().split("```")[1].replace("node.id=1", f"node.id={node}")
         text = text.replace("/var/lib/ottla", str(self.data(node))).replace("rack=a", f"rack={node}")
         text = re.sub(r"(?<=://)(n1\.example\.org|0\.0\.0\.0)", host(node), text)
         file = self.root / f"{node}.properties"
         file.write_text(re.sub(r"n(\d)\.example\.org", lambda found: host(int(found[1])), text))
         with open(self.root / f"{node}.log", "a") as log:
-            self.processes[node] = subprocess.Popen([self.ottla, "server", "--config", file], stderr=log)
+            self.processes[node] = subprocess.Popen([self.ottla, "server", "--config", file], stderr=log, env=environment)
 
     def partition(self, topic):
-        return self.json(f"topic describe {topic}")["partitions"][0]
+        return self.json(f"topic describe {topic}")[0]["partitions"][0]
 
     def await_replicas(self):
         def are_in_sync():
-            findings = self.json("doctor")
-            return findings is not None and not any(it["check"] in ("replicas", "brokers") for it in findings)
+            info = self.json("cluster info")
+            return info and not (info["stale"] or info["under_replicated"] or any(it["fenced"] for it in info["brokers"]))
 
         until("all replicas are in sync", are_in_sync)
 
