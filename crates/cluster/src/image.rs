@@ -363,8 +363,8 @@ impl Image {
         match record {
             &Record::Topic { ref name, id, factor_source, restored_from } => {
                 let name = name.clone();
-                let partitions =
-                    self.topic_by_id(id).map(|topic| topic.partitions.clone()).unwrap_or_default();
+                let known = self.topic(&name).filter(|topic| topic.id == id);
+                let partitions = known.map(|topic| topic.partitions.clone()).unwrap_or_default();
                 self.replay_topic(Topic { name, id, factor_source, restored_from, partitions }, delta);
             }
             Record::Partition { topic, index, state } => self.replay_partition(*topic, *index, state, delta),
