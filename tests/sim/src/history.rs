@@ -62,6 +62,8 @@ struct Setting {
 pub(crate) struct History {
     /// Per partition: what was sent, in the order of sending, and what became of it.
     sent: BTreeMap<Partition, BTreeMap<u64, WriteOutcome>>,
+    /// The values that were sent more than once.
+    retried: BTreeSet<u64>,
     /// Per partition: the value that was read first at each offset.
     seen: BTreeMap<Partition, BTreeMap<i64, u64>>,
     /// Topics that were created, and whose deletion was not requested.
@@ -283,7 +285,9 @@ impl History {
     }
 
     pub(crate) fn sent(&mut self, partition: &Partition, value: u64) {
-        self.sent.entry(partition.clone()).or_default().insert(value, WriteOutcome::Unknown);
+        if self.sent.entry(partition.clone()).or_default().insert(value, WriteOutcome::Unknown).is_some() {
+            self.retried.insert(value);
+        }
         if let Some(buried) = self.buried.get_mut(partition) {
             buried.remove(&value);
         }
@@ -317,9 +321,11 @@ impl History {
             return Err(format!("{partition:?}: value {value} at {offset} is of a topic that was deleted"));
         }
         let fate = self.sent.get(partition).and_then(|sent| sent.get(&value)).copied();
+        // Without flushes, a power failure may take the acknowledged copy and leave that of an earlier attempt on another replica.
+        let may_move = self.retried.contains(&value) && !self.traits(&partition.0).is_flushed;
         match fate {
             None => return Err(format!("{partition:?}: value {value} at offset {offset} was never sent")),
-            Some(WriteOutcome::Acked(acked)) if acked != offset => {
+            Some(WriteOutcome::Acked(acked)) if acked != offset && !may_move => {
                 return Err(format!(
                     "{partition:?}: value {value} was acknowledged at {acked} and read at {offset}"
                 ));
