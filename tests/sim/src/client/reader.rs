@@ -13,6 +13,9 @@ use wire::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTo
 use wire::record::parse_batches;
 use wire::{ErrorCode, Records};
 
+/// A reader of a damaged partition gives up after this many storage errors in a row, by which time any intact replica leads.
+const STORAGE_ERRORS_MAX: u32 = 60;
+
 /// What the reader knew when it sent the request.
 #[derive(Clone, Debug)]
 pub(super) struct Reading {
@@ -33,6 +36,8 @@ pub(super) struct ReadPosition {
     pub(super) is_lost: bool,
     /// It was refused, or noticed itself, what is damaged.
     pub(super) knows_of_damage: bool,
+    /// The storage errors since its last successful fetch.
+    pub(super) storage_errors: u32,
     /// It reads from a replica that its leader has sent it to, which need not have all that there is.
     pub(super) is_near: bool,
     pub(super) era: u32,
@@ -183,14 +188,19 @@ impl Client {
             return Ok(());
         }
         let is_of_leader = code == ErrorCode::OffsetOutOfRange.code() && !reader.is_near;
+        let is_damaged = history.is_damaged(partition);
+        reader.storage_errors += u32::from(code == ErrorCode::KafkaStorageError.code());
+        if code == 0 {
+            reader.storage_errors = 0;
+        }
         if self.route.is_in_cluster() && code != 0 && !is_of_leader {
             reader.is_near = false;
             // The leader has more records than this replica; records that were read are kept.
-            reader.caught_up = false;
+            reader.caught_up = is_damaged && reader.storage_errors >= STORAGE_ERRORS_MAX;
+            reader.knows_of_damage |= reader.caught_up;
             self.route.lose();
             return Ok(());
         }
-        let is_damaged = history.is_damaged(partition);
         let is_refused = is_damaged && code != 0 && code != ErrorCode::OffsetOutOfRange.code();
         // A response is also empty while the leader waits for the store.
         let is_at_end = records.is_empty() && (!history.has_tier || reader.next >= part.high_watermark);
