@@ -479,11 +479,6 @@ impl TestCluster {
         self.send_on((id, conn), version, request)
     }
 
-    /// Connects to the listener between nodes, as a client does.
-    pub(crate) fn connect_to_peer_listener(&mut self, id: usize) -> ConnId {
-        self.connect_by(id - 1, PEER)
-    }
-
     /// Connects to any listener, as a client does.
     pub(crate) fn connect_to_listener(&mut self, id: usize, listener: &str) -> ConnId {
         self.connect_by(id - 1, listener)

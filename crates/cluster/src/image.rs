@@ -4,7 +4,10 @@
 //! the differences in a [`Delta`].
 
 use crate::acl::AclSet;
-use crate::config::{Durability, Layers, Overrides, ResourceKind, TopicConfig, sets_durability};
+use crate::config::{
+    DEAD_LETTERS_ENABLE_KEY, Durability, Layers, Overrides, ResourceKind, TopicConfig, sets_durability,
+};
+use crate::dead_letters;
 use crate::delegation::DelegationTokens;
 use crate::partition::{MinIsr, PartitionState};
 use crate::quota::Quotas;
@@ -316,6 +319,14 @@ impl Image {
     #[must_use]
     pub fn has_level_17(&self) -> bool {
         self.feature_level(OTTLA_VERSION) >= LEVEL_17
+    }
+
+    /// The dead-letter topic of `source`, if it exists. A user's topic that only has its name is none.
+    #[must_use]
+    pub fn dead_letter_topic(&self, source: &str) -> Option<&Arc<Topic>> {
+        let name = dead_letters::topic_of(source);
+        let is_enabled = self.overrides(ResourceKind::Topic, &name)?.get(DEAD_LETTERS_ENABLE_KEY)? == "true";
+        self.topic(&name).filter(|_| is_enabled)
     }
 
     /// The minimum ISR of topics for which no setting has one.

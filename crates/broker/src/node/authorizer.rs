@@ -50,7 +50,7 @@ impl StandardAuthorizer {
 
 fn is_namesake_of_dead_letters(image: &Image, topic: &str) -> bool {
     dead_letters::source_of(topic)
-        .is_some_and(|source| image.topic(topic).is_some() && dead_letters::find(image, source).is_none())
+        .is_some_and(|source| image.topic(topic).is_some() && image.dead_letter_topic(source).is_none())
 }
 
 impl Authorizer for StandardAuthorizer {

@@ -32,7 +32,7 @@ pub(super) fn can_be_joined(mut site: Site) -> bool {
 
 /// Whether the listener between nodes answers an anonymous client.
 fn answers<R: Request>(cluster: &mut TestCluster, version: i16, request: &R) -> bool {
-    let conn = cluster.connect_to_peer_listener(1);
+    let conn = cluster.connect_to_listener(1, "CONTROLLER");
     cluster.send_on((1, conn), version, request);
     cluster.run(3_000);
     cluster.has_response(1, conn)

@@ -3,7 +3,6 @@
 use super::names::{can_collide, check_topic_name, collide};
 use super::settings::Settings;
 use super::{Outcome, PARTITIONS_PER_REQUEST_MAX, Refusal, Reply, VolatileState, configs, protection, tiers};
-use crate::dead_letters;
 use crate::health::Demotions;
 use crate::image::{FactorSource, Image, Topic};
 use crate::load::Loads;
@@ -377,7 +376,7 @@ pub(super) fn delete(
         let outcome = delete_one(image, soft, &topic).inspect(|(name, id)| {
             // The readers of a later topic with this name must not get its dead letters.
             let doomed = core::iter::successors(Some((name.as_str(), *id)), |(source, _)| {
-                dead_letters::find(image, source).map(|letters| (&*letters.name, letters.id))
+                image.dead_letter_topic(source).map(|letters| (&*letters.name, letters.id))
             });
             for (name, id) in doomed.filter(|(_, id)| gone.insert(*id)) {
                 records.push(Record::RemoveTopic { id });
