@@ -61,6 +61,18 @@ impl ReadPosition {
         self.knows_of_damage |= is_refused;
     }
 
+    fn count_storage_errors(&mut self, code: i16) {
+        let is_storage_error = code == ErrorCode::KafkaStorageError.code();
+        self.storage_errors = if code == 0 { 0 } else { self.storage_errors + u32::from(is_storage_error) };
+    }
+
+    /// A node of a cluster has returned an error. The leader may have more records than that replica; those that were read are kept.
+    const fn note_refusal(&mut self, is_damaged: bool) {
+        self.is_near = false;
+        self.caught_up = is_damaged && self.storage_errors >= STORAGE_ERRORS_MAX;
+        self.knows_of_damage |= self.caught_up;
+    }
+
     /// Starts over, because a volatile topic may be shorter after a crash. At a quarantined batch it stays, as after a wrong CRC:
     /// several such readers would otherwise never be caught up at once.
     fn note_error(&mut self, is_quarantined: bool) {
@@ -189,15 +201,9 @@ impl Client {
         }
         let is_of_leader = code == ErrorCode::OffsetOutOfRange.code() && !reader.is_near;
         let is_damaged = history.is_damaged(partition);
-        reader.storage_errors += u32::from(code == ErrorCode::KafkaStorageError.code());
-        if code == 0 {
-            reader.storage_errors = 0;
-        }
+        reader.count_storage_errors(code);
         if self.route.is_in_cluster() && code != 0 && !is_of_leader {
-            reader.is_near = false;
-            // The leader has more records than this replica; records that were read are kept.
-            reader.caught_up = is_damaged && reader.storage_errors >= STORAGE_ERRORS_MAX;
-            reader.knows_of_damage |= reader.caught_up;
+            reader.note_refusal(is_damaged);
             self.route.lose();
             return Ok(());
         }
