@@ -155,7 +155,7 @@ fn a_refused_letter_is_named_and_tried_again_alone() {
     node.ok("topic create dlq.t -p 1");
     node.ok("topic create t -p 1 -c max.message.bytes=5000");
     let noise: String =
-        (1..600_u64).map(|n| format!("{:x}", n.wrapping_mul(0x9e37_79b9_7f4a_7c15))).collect();
+        (1..750_u64).map(|n| format!("{:x}", n.wrapping_mul(0x9e37_79b9_7f4a_7c15))).collect();
     for (keys, value) in [(0..150, "small"), (150..151, &*noise), (151..300, "small")] {
         node.write("dlq.t", keys, value);
     }
