@@ -13,7 +13,7 @@ use wire::update_features::{FeatureUpdateKey, UpdateFeaturesRequest};
 
 const NOT_ENOUGH_REPLICAS: i16 = ErrorCode::NotEnoughReplicas as i16;
 
-/// The replication factor of a topic, and the minimum ISR that clients are told.
+/// The replication factor of a topic, and its `min.insync.replicas` as DescribeConfigs returns it.
 fn protection(site: &mut Site, topic: &str) -> (usize, usize) {
     let resource = DescribeConfigsResource {
         resource_type: ResourceKind::Topic as i8,
