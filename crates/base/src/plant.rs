@@ -164,6 +164,8 @@ bugs! {
     E22 Cluster "Leave fenced brokers out of the default replication factor.",
     E23 Cluster "Apply the default of three replicas to the topics of earlier releases.",
     E24 Cluster "Continue with the producer ids of a controller that was restored from a snapshot.",
+    E25 Cluster "Forget in a restart which metadata a broker has applied.",
+    E26 Cluster "Repeat the terms of a lone controller that was restored from a snapshot.",
     E30 Node "Serve anonymous clients on the controller listener, although clients must authenticate.",
     E31 Cluster "Let an anonymous node join a single node whose clients must authenticate.",
     E32 Node "Keep the connections of a deleted user.",

@@ -34,7 +34,7 @@ pub struct Quorum {
     in_flight: Option<InFlight>,
     role: Role,
     last_hard_state: HardState,
-    /// The entry that made the latest membership.
+    /// An applied entry as of which the latest membership is in force.
     membership_index: u64,
     /// A membership that has been applied and is not on its way to the disk yet.
     new_membership: Option<(u64, Membership)>,
@@ -45,6 +45,8 @@ pub struct Quorum {
     ticks: usize,
     /// Ticks until this member campaigns, after the leader is known to have failed.
     early_campaign: Option<usize>,
+    /// Whether a tick has passed since a learner last stored what it has applied.
+    is_applied_index_due: bool,
     pace: Pace,
 }
 
@@ -98,6 +100,7 @@ impl Quorum {
             snapshots: SnapshotOffers::default(),
             ticks: 0,
             early_campaign: None,
+            is_applied_index_due: false,
             pace: Pace::default(),
         };
         quorum.fix_timeout();
@@ -116,6 +119,7 @@ impl Quorum {
         self.node.tick();
         self.campaign_early();
         self.ticks += 1;
+        self.is_applied_index_due = true;
         self.retry_snapshots();
         self.fix_timeout();
     }
@@ -247,6 +251,7 @@ impl Quorum {
                 break;
             }
         }
+        self.store_applied_index(&mut output);
         self.send_heartbeats(&mut output);
         output.fetch = self.begin_fetch();
         output.snapshot_wanted = self.node.store().take_snapshot_wanted();
@@ -260,6 +265,7 @@ impl Quorum {
         if !idle || !self.is_lone_voter() {
             return false;
         }
+        self.skip_terms();
         let _unpromotable = self.node.campaign();
         self.fix_timeout();
         self.node.has_ready()
@@ -464,9 +470,9 @@ fn check_start(start: &Start) -> Result<(), QuorumError> {
         )));
     }
     match &start.membership {
-        Some((at, _)) if *at > index => Err(QuorumError::Invalid(format!(
-            "the membership is that of entry {at}, but the log ends at {index}"
-        ))),
+        Some((at, _)) if *at > index => {
+            Err(QuorumError::Invalid(format!("entry {at} was applied, but the log ends at {index}")))
+        }
         Some(_) | None => Ok(()),
     }
 }

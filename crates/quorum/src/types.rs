@@ -15,8 +15,8 @@ pub struct Start {
     pub snapshot: SnapshotPoint,
     /// The durable term and vote.
     pub hard_state: HardState,
-    /// The membership that was made durable last, with the index of the entry that made it; `None` if it is still
-    /// the snapshot's.
+    /// The membership that was made durable last, with the index of an applied entry as of which it is in force; `None`
+    /// if it is still the snapshot's.
     pub membership: Option<(u64, Membership)>,
     /// The durable entries after `snapshot`, without gaps.
     pub entries: Vec<Entry>,
@@ -89,7 +89,7 @@ pub enum Role {
 /// entries, membership.
 #[derive(Clone, Debug)]
 pub struct Persist {
-    /// Names this write; writes are confirmed in the order of their numbers.
+    /// Names this write in its confirmation.
     pub number: u64,
     /// Present when term or vote changed.
     pub hard_state: Option<HardState>,
@@ -97,7 +97,7 @@ pub struct Persist {
     pub snapshot: Option<SnapshotPoint>,
     /// To be appended, after cutting the log back to before the first of them.
     pub entries: Vec<Entry>,
-    /// Present when the membership changed, with the index of the entry that changed it.
+    /// The membership as of an applied entry, with that entry's index. Present when it changed, and when a learner has applied more.
     pub membership: Option<(u64, Membership)>,
 }
 

@@ -170,12 +170,6 @@ impl Metadata {
                 }
             }
             Phase::Starting(from) if from > now.mono => fx.wake(from),
-            Phase::Registered(epoch) if self.lacks_registration(epoch) => {
-                let evidence = format!(
-                    "the controller has registered this broker in entry {epoch}, which is another one here"
-                );
-                return self.leave_split_quorum(evidence, fx);
-            }
             Phase::Registered(epoch) if self.is_unfenced(epoch) && !self.handover.is_opening() => {
                 self.start_serving(epoch, fx);
             }
@@ -202,12 +196,6 @@ impl Metadata {
     /// The epoch in which the directory was closed, if nothing was written since.
     fn closed_in(&self) -> i64 {
         self.shared.directories.clean_broker_epoch().filter(|_| !self.lifecycle.was_registered).unwrap_or(-1)
-    }
-
-    /// A restored controller can use a term again, so Raft takes its entries for those that this node already has.
-    fn lacks_registration(&self, epoch: i64) -> bool {
-        let has_replayed = self.open.is_none() && self.committed.index >= epoch.cast_unsigned();
-        has_replayed && self.committed.broker(self.node.config.node_id).is_some_and(|own| own.epoch < epoch)
     }
 
     fn is_unfenced(&self, epoch: i64) -> bool {

@@ -329,53 +329,47 @@ fn without_their_rules_nodes_would_connect_wrongly() {
     }
 }
 
-#[test]
-fn a_controller_from_a_snapshot_does_not_split_the_metadata() {
-    for (restarts, reaction) in [
-        (0, "node 2: the controller's log conflicts"),
-        (3, "node 1: this controller's metadata end at entry"),
-    ] {
-        let mut cluster = TestCluster::of_files(&[controller(), broker()]);
-        cluster.all_serve();
-        cluster.run(5_000);
-        let snapshot = cluster.disk(1).crash_clone(&mut base::Rng::new(0), 100);
-        create(&mut cluster, 2, &[2]);
-        for _ in 0..restarts {
-            cluster.kill(1, 100);
-            cluster.start(1);
-            cluster.run(5_000);
-        }
-        cluster.run(1_000);
-        cluster.kill(1, 100);
-        cluster.replace_disk(1, snapshot);
-        cluster.tolerates_fatal = true;
-        cluster.start(1);
-        cluster.run(20_000);
-        assert!(has_logged(&cluster, reaction), "{:#?}", cluster.log);
-        assert_eq!(cluster.log.iter().filter(|line| line.contains("--metadata-from")).count(), 1);
-    }
-}
-
-#[test]
-fn a_restarted_broker_leaves_a_restored_controller_that_uses_a_term_again() {
+/// Restores a dedicated controller to a snapshot that lacks a topic. Before the topic was created, it has restarted `restarts`
+/// times. The broker is stopped meanwhile if the controller is to run alone for `head_start` milliseconds.
+fn a_restored_controller_is_noticed(restarts: usize, head_start: Option<u64>) {
     let mut cluster = TestCluster::of_files(&[controller(), broker()]);
     cluster.all_serve();
     cluster.run(5_000);
     let snapshot = cluster.disk(1).crash_clone(&mut base::Rng::new(0), 100);
-    cluster.kill(1, 100);
-    cluster.start(1);
-    cluster.run(5_000);
+    for _ in 0..restarts {
+        cluster.kill(1, 100);
+        cluster.start(1);
+        cluster.run(5_000);
+    }
     create(&mut cluster, 2, &[2]);
     cluster.run(1_000);
-    (1..=2).for_each(|id| cluster.kill(id, 100));
+    cluster.kill(1, 100);
     cluster.replace_disk(1, snapshot);
     cluster.tolerates_fatal = true;
-    (1..=2).for_each(|id| cluster.start(id));
+    if head_start.is_some() {
+        cluster.kill(2, 100);
+    }
+    cluster.start(1);
+    if let Some(millis) = head_start {
+        cluster.run(millis);
+        cluster.start(2);
+    }
     cluster.run(20_000);
-    assert!(
-        has_logged(&cluster, "node 2: the controller has registered this broker in entry"),
-        "{:#?}",
-        cluster.log
-    );
-    assert_eq!(cluster.log.iter().filter(|line| line.contains("--metadata-from")).count(), 1);
+    let remedies = cluster.log.iter().filter(|line| line.contains("--metadata-from"));
+    assert_eq!(remedies.count(), 1, "{restarts}, {head_start:?}: {:#?}", cluster.log);
+}
+
+#[test]
+fn a_restored_controller_never_replaces_committed_metadata() {
+    for restarts in [0, 1, 3] {
+        for head_start in [None, Some(0), Some(30_000)] {
+            a_restored_controller_is_noticed(restarts, head_start);
+        }
+    }
+}
+
+#[test]
+fn without_their_rules_a_restored_controller_would_go_unnoticed() {
+    plant::assert_caught(Bug::E25, a_restored_controller_never_replaces_committed_metadata);
+    plant::assert_caught(Bug::E26, a_restored_controller_never_replaces_committed_metadata);
 }
