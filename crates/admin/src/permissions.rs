@@ -10,6 +10,8 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use wire::acl::{Operation, ResourceType};
 
+pub use mirror::to_rule;
+
 /// An address that only ACLs for all hosts, or for all addresses, match.
 pub const NO_HOST: IpAddr = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
 
@@ -57,20 +59,6 @@ pub async fn acls_of<T: Transport>(
         next = cluster::dead_letters::source_of(name).filter(|_| resource == ResourceType::Topic);
     }
     Ok(Some(all))
-}
-
-/// A client's ACL as the authorizer evaluates it.
-#[must_use]
-pub fn to_rule(acl: &client::Acl) -> Acl {
-    Acl {
-        resource: acl.resource,
-        name: acl.name.as_str().into(),
-        pattern: acl.pattern,
-        principal: acl.principal.as_str().into(),
-        host: acl.host.as_str().into(),
-        operation: acl.operation,
-        permission: acl.permission,
-    }
 }
 
 /// ACLs as the nodes have them: in an image of the metadata.

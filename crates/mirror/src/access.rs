@@ -3,6 +3,8 @@
 mod acls;
 mod users;
 
+pub use acls::to_rule;
+
 use crate::link::Link;
 use crate::node::{Node, TIMEOUT, is_in_charge};
 use broker::View;

@@ -74,7 +74,7 @@ pub(super) async fn synchronize<N: Node>(
     let wanted = scope.wanted(&theirs);
     // An ACL that allows is created once, so that it stays revoked if an operator or a link in the other direction removes it.
     let allowing = wanted.difference(&before).filter(|acl| !is_denying(acl));
-    let denying = wanted.iter().filter(|acl| is_denying(acl) && !view.image.acls.contains(&as_stored(acl)));
+    let denying = wanted.iter().filter(|acl| is_denying(acl) && !view.image.acls.contains(&to_rule(acl)));
     let (allowing, denying): (Vec<_>, Vec<_>) = (allowing.collect(), denying.collect());
     // No step permits more than the old or the new ACLs do.
     create(&link.node, &denying).await?;
@@ -153,7 +153,9 @@ fn is_denying(acl: &Acl) -> bool {
     acl.permission == Permission::Deny
 }
 
-fn as_stored(acl: &Acl) -> cluster::acl::Acl {
+/// A client's ACL as the authorizer evaluates it.
+#[must_use]
+pub fn to_rule(acl: &Acl) -> cluster::acl::Acl {
     cluster::acl::Acl {
         resource: acl.resource,
         name: acl.name.as_str().into(),
@@ -351,15 +353,7 @@ mod tests {
 
     #[test]
     fn planted_bugs_permit_what_the_source_denies() {
-        let rules: [(Bug, fn()); 2] = [
-            (Bug::F11, an_acl_that_allows_brings_along_the_patterns_that_deny),
-            (Bug::F12, acls_are_revoked_only_while_their_resource_is_mirrored),
-        ];
-        for (bug, test) in rules {
-            plant::arm(Some(bug));
-            let has_failed = std::panic::catch_unwind(test).is_err();
-            plant::arm(None);
-            assert!(has_failed, "{bug:?}");
-        }
+        plant::assert_caught(Bug::F11, an_acl_that_allows_brings_along_the_patterns_that_deny);
+        plant::assert_caught(Bug::F12, acls_are_revoked_only_while_their_resource_is_mirrored);
     }
 }
