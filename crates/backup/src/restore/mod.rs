@@ -36,7 +36,7 @@ pub struct Restore {
     pub replication_factor: Option<i16>,
     /// Settings of all topics, which replace their own.
     pub configs: Overrides,
-    /// Keep `retention.ms` even if it deletes restored records at once.
+    /// Keep `retention.ms` even if restored records exceed it.
     pub applies_retention: bool,
     /// Change nothing.
     pub is_dry_run: bool,

@@ -287,12 +287,11 @@ impl Planned<'_> {
                 exceeded_limits(source, now).filter(|(key, _)| !how.configs.contains_key(*key))
             {
                 if how.applies_retention {
-                    notes.push(format!("{key}={limit} deletes restored records at once"));
+                    notes.push(format!("{key}={limit} applies, although restored records exceed it"));
                 } else {
                     set.insert(key.to_owned(), "-1".to_owned());
-                    let verb = if key == RETENTION { "would" } else { "could" };
                     notes.push(format!(
-                        "{key} is -1, because {limit} {verb} delete restored records at once. To set it back: ottla config set --topic {} {key}={limit}",
+                        "{key} is -1, because restored records exceed {limit}. To set it back: ottla config set --topic {} {key}={limit}",
                         self.name
                     ));
                 }

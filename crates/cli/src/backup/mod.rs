@@ -158,7 +158,7 @@ struct Target {
     /// A setting for all topics, which replaces their own. May be repeated.
     #[arg(long = "config", value_name = "KEY=VALUE", value_parser = setting)]
     configs: Vec<(String, String)>,
-    /// Keep retention.ms and retention.bytes even if they delete the oldest records at once. Default: such a topic gets unlimited retention.
+    /// Keep retention.ms and retention.bytes even if the restored records exceed them. Default: such a topic gets unlimited retention.
     #[arg(long)]
     apply_retention: bool,
     /// Check the files and the cluster, print what would be written, and change nothing.

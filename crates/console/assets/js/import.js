@@ -14,7 +14,7 @@ const NOTHING = { doing: null, part: 0, records: 0, wrong: [], lines: 0, remarks
 /** What a record may keep besides its content. */
 const KEEP = {
   partitions: ['Same partitions', 'Otherwise by the key.'],
-  timestamps: ['Same timestamps', 'Otherwise the time of the import. The topic may delete old records at once.'],
+  timestamps: ['Same timestamps', 'Otherwise the time of the import.'],
 };
 
 /** @param {{name: string}} props */

@@ -57,11 +57,7 @@ fn a_cluster_comes_back_with_its_records_offsets_and_settings() {
 
     new.says("backup restore backup --dry-run", 0, "nothing was changed");
     assert_eq!(new.extent("orders"), None);
-    new.says(
-        "backup restore backup",
-        0,
-        "old: retention.ms is -1, because 86400000 would delete restored records",
-    );
+    new.says("backup restore backup", 0, "old: retention.ms is -1, because restored records exceed 86400000");
     assert!(new.new_producer_id() >= 1_000_000 && new.leader("orders").1 >= 1_000);
     assert_eq!(new.committed("billing"), old.committed("billing"));
     assert_eq!(new.extent("trimmed").unwrap().start, 42);

@@ -79,7 +79,7 @@ fn a_size_limit_is_lifted_if_it_would_delete_imported_records_and_applies_otherw
     old.ok("topic create full -p 1 -c retention.bytes=1");
     old.write("full", 0..3, "first");
     old.stop();
-    new.says("storage import data", 0, "full: retention.bytes is -1, because 1 could delete");
+    new.says("storage import data", 0, "full: retention.bytes is -1, because restored records exceed 1");
     new.says("topic describe full", 0, "retention.bytes=-1");
     let described = new.says("topic describe t", 0, LIMIT);
     assert!(described.contains("cleanup.policy=delete"), "{described}");
