@@ -16,6 +16,7 @@ use wire::create_acls::{AclCreation, CreateAclsRequest};
 use wire::create_topics::{CreatableTopic, CreateTopicsRequest};
 use wire::delete_acls::{DeleteAclsFilter, DeleteAclsRequest};
 use wire::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
+use wire::elect_leaders::ElectLeadersRequest;
 use wire::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use wire::list_groups::ListGroupsRequest;
 use wire::metadata::MetadataRequest;
@@ -88,7 +89,7 @@ impl World {
         }
         let node = self.outsider.rng.index(self.nodes.len());
         if self.nodes[node].is_serving() {
-            self.change_acls(node)?;
+            self.administer(node)?;
             self.try_something(node)?;
         }
         let pause = self.outsider.rng.between(20, 400);
@@ -96,11 +97,13 @@ impl World {
         self.outsider.got.lock().unwrap_or_else(PoisonError::into_inner).take().map_or(Ok(()), Err)
     }
 
-    /// Sometimes an administrator adds or removes rules. A node that applied only a part of one change would let the outsider in.
-    fn change_acls(&mut self, node: usize) -> Result<(), String> {
+    /// Sometimes an administrator adds or removes rules: a node that applied only a part of one change would let the outsider in.
+    /// Or it elects the preferred leaders, which makes healthy ones hand over.
+    fn administer(&mut self, node: usize) -> Result<(), String> {
         match self.outsider.rng.below(10) {
             0 => self.call_as(node, "ANONYMOUS", rules_without_effect(), drop),
             1 => self.call_as(node, "ANONYMOUS", removal(OUTSIDER), drop),
+            2 => self.call_as(node, "ANONYMOUS", preferred_election(), drop),
             _ => Ok(()),
         }
     }
@@ -249,6 +252,10 @@ fn creation(name: &str) -> CreateTopicsRequest {
     let topic =
         CreatableTopic { name: name.into(), num_partitions: 1, replication_factor: 1, ..Default::default() };
     CreateTopicsRequest { topics: vec![topic], timeout_ms: 1_000, ..Default::default() }
+}
+
+fn preferred_election() -> ElectLeadersRequest {
+    ElectLeadersRequest { topic_partitions: None, timeout_ms: 1_000, ..Default::default() }
 }
 
 fn deletion(topic_id: Uuid) -> DeleteTopicsRequest {
