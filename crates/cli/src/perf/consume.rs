@@ -102,7 +102,8 @@ impl Consume {
                 tally.requests += 1;
                 tally.note(now().saturating_duration_since(asked));
             }
-            if got.records == 0 && self.repeat {
+            // Another fetch at the end would only wait.
+            if self.repeat && (got.records == 0 || !got.is_behind) {
                 reader.rewind();
             }
             let enough = self.records.is_some_and(|records| run.records() >= records);
@@ -134,6 +135,8 @@ pub(super) struct Reader {
 pub(super) struct Got {
     pub(super) records: u64,
     pub(super) bytes: u64,
+    /// Whether a partition of the response has further records.
+    is_behind: bool,
 }
 
 impl Reader {
@@ -208,6 +211,7 @@ impl Reader {
                 got.records += u64::try_from(new).unwrap_or(0);
                 *offset = (*offset).max(end);
             }
+            got.is_behind |= *offset < data.high_watermark;
             self.changed.push(data.partition_index);
         }
         Ok(got)
