@@ -1,5 +1,6 @@
 //! Half-broken nodes under Java and librdkafka clients, by `tests/interop/grey`. Needs root.
 
+use super::releases::build_release;
 use super::{Extent, packages};
 use crate::shell::{self, capture, say};
 
@@ -35,6 +36,16 @@ pub(super) fn long_history() -> Result<(), String> {
 pub(super) fn defaults() -> Result<(), String> {
     let python = packages::environment("confluent")?;
     run_script(&python.to_string_lossy(), ["tests/interop/grey/defaults.py", "target/debug/ottla"], &[])
+}
+
+/// A rolling upgrade from the previous release, and its rollback.
+pub(super) fn upgrade() -> Result<(), String> {
+    let (python, earlier) = (packages::environment("confluent")?, build_release("d4fe6076", "cli", "ottla")?);
+    run_script(
+        &python.to_string_lossy(),
+        ["tests/interop/grey/upgrade.py", "target/debug/ottla"],
+        &[&earlier],
+    )
 }
 
 fn run(arguments: &[&str]) -> Result<(), String> {

@@ -29,6 +29,7 @@ mod ports;
 mod power;
 mod process;
 mod queries;
+mod releases;
 mod schedule;
 mod script;
 mod seeds;

@@ -196,6 +196,18 @@ pub(super) const SLICES: &[Slice] = &[
     },
     Slice {
         lane: Lane {
+            name: "process-upgrade",
+            what: "three nodes are upgraded from the previous release under load, rolled back, and finalized",
+            needs: "root procps java python ip",
+            minutes: 12,
+            stage: Some(Stage::Broker),
+            queue: Queue::Long,
+            run: grey::upgrade,
+        },
+        rounds: 1,
+    },
+    Slice {
+        lane: Lane {
             name: "process-grey",
             what: "all grey failures",
             needs: "root loop-devices procps java python mkfs.ext4 strace nft faketime ip",

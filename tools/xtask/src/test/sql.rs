@@ -44,11 +44,8 @@ pub(super) fn move_to_flink() -> Result<(), String> {
 
 /// Builds the worker of the last release with state format 1 from the history, and lets jobs fail over to it and back.
 pub(super) fn fail_over_between_releases() -> Result<(), String> {
-    const BUILD: &str = "mkdir -p target/36dcbf19 && git archive 36dcbf19 | tar -x -C target/36dcbf19 && cd target/36dcbf19/crates/worker \
-        && CARGO_PROFILE_DEV_DEBUG=0 CARGO_INCREMENTAL=0 cargo build --quiet --locked --bin ottla-sql --target-dir ../../target";
-    run("sh", &["-c", BUILD])?;
     let worker =
-        format!("EARLIER_WORKER={}", root().join("target/36dcbf19/target/debug/ottla-sql").display());
+        format!("EARLIER_WORKER={}", super::releases::build_release("36dcbf19", "worker", "ottla-sql")?);
     TestBinary::named("cli")?.run(&[&worker], &["--ignored", "with_worker::releases"])
 }
 
