@@ -1,9 +1,7 @@
 //! Lets ACLs, quotas and users follow those of the other cluster, so that clients may do the same here after a fail-over.
 
-mod acls;
+pub(crate) mod acls;
 mod users;
-
-pub use acls::to_rule;
 
 use crate::link::Link;
 use crate::node::{Node, TIMEOUT, is_in_charge};

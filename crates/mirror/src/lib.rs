@@ -27,7 +27,7 @@ mod throttle;
 mod topics;
 mod views;
 
-pub use access::to_rule;
+pub use access::acls::to_rule;
 pub use group_list::GroupList;
 pub use node::Node;
 pub use settings::{selected_topics, without_files};
