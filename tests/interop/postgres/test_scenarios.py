@@ -297,17 +297,21 @@ class WebTest(Scenario):
         return by_name(address), documents
 
     def test_http_and_opensearch_use_tls_and_refuse_an_untrusted_certificate(self) -> None:
-        def script(name: str, connector: str, address: Address) -> str:
+        def script(name: str, connector: str, address: Address, ca: Path | None = None) -> str:
             url = f"https://{address}"
             own = {"url": f"{url}/hook"} if connector == "http" else {"hosts": url, "index": "t"}
-            options = with_options({"connector": connector, **own})
+            options = with_options({"connector": connector, **own} | ({"ssl.ca.location": str(ca)} if ca else {}))
             return f"CREATE TABLE {name} (id BIGINT) {options} INSERT INTO {name} SELECT id FROM events"
 
         trusted, received = self.endpoint(self.certificate("trusted"))
-        untrusted, leaked = self.endpoint(self.certificate("untrusted"))
+        private = self.certificate("untrusted")
+        untrusted, leaked = self.endpoint(private)
         node = Node(self.stack, {"ottla.sql.allowed.targets": f"{trusted},{untrusted}"})
         node.produce("events", [{"id": 1}])
         for connector in ("http", "opensearch"):
             node.cli("sql", "--wait", script(f"good_{connector}", connector, trusted))
             self.assert_refused(node, f"bad_{connector}", script(f"bad_{connector}", connector, untrusted))
         self.assertEqual((received, leaked), ([("/hook", {"id": 1}), ("/_bulk", {"id": 1})], []))
+        for connector in ("http", "opensearch"):
+            node.cli("sql", "--wait", script(f"private_{connector}", connector, untrusted, private.with_suffix(".ca")))
+        self.assertEqual(leaked, received)

@@ -1,6 +1,7 @@
 //! `POST /topics/NAME` and `POST /sql`.
 
 use super::node::Node;
+use std::io::{BufRead as _, BufReader};
 
 const MARKER: &str = "Ottla-Console: 1\r\n";
 /// The user `jana`.
@@ -80,6 +81,23 @@ fn a_posted_script_has_the_permissions_of_its_user() {
     node.say("acl add --user jana --operation read --topic t --command-config admin", "");
     assert!(post(LOGIN).1.contains(r#"{"insert":[7]}"#));
     assert_eq!(node.ask("POST /sql", &format!("{LOGIN}Origin: https://other.test\r\n"), "SELECT 1").0, 403);
+}
+
+#[test]
+fn the_continuous_query_of_a_deleted_user_ends() {
+    let node = Node::secure(&["sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512"]);
+    let as_admin = |command: &str, input| node.say(&format!("{command} --command-config admin"), input);
+    as_admin("user set bob", "bob");
+    as_admin("acl add --user bob --operation read --topic t", "");
+    as_admin("produce t", r#"{"n":1}"#);
+    let headers = format!("{MARKER}Authorization: Basic Ym9iOmJvYg==\r\n");
+    let response = node.send("POST /sql?follow", &headers, "CREATE TABLE t (n INT); SELECT n FROM t");
+    let mut lines = BufReader::new(response).lines().map(Result::unwrap);
+    assert!(lines.any(|line| line.contains(r#"{"insert":[1]}"#)));
+    as_admin("user delete bob", "");
+    as_admin("produce t", r#"{"n":2}"#);
+    let rest: String = lines.collect();
+    assert!(rest.contains("User:bob was deleted") && !rest.contains("insert"), "{rest}");
 }
 
 #[test]

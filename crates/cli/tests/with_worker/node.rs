@@ -2,7 +2,7 @@
 
 use crate::harness::{NodeProcess, OTTLA, dev, eventually, free_address, run};
 use serde_json::Value;
-use std::io::{Read as _, Write as _};
+use std::io::Write as _;
 use std::net::TcpStream;
 use std::process::Command;
 
@@ -155,11 +155,16 @@ impl Node {
 
     /// The status of an HTTP request, and the whole response.
     pub(super) fn ask(&self, request: &str, headers: &str, body: &str) -> (u16, String) {
-        let (mut socket, mut response) = (TcpStream::connect(&self.http).unwrap(), String::new());
+        let response = std::io::read_to_string(self.send(request, headers, body)).unwrap();
+        (response.split(' ').nth(1).unwrap().parse().unwrap(), response)
+    }
+
+    /// The same request, whose response is yet to be read.
+    pub(super) fn send(&self, request: &str, headers: &str, body: &str) -> TcpStream {
+        let mut socket = TcpStream::connect(&self.http).unwrap();
         let head =
             format!("{request} HTTP/1.0\r\nHost: {}\r\n{headers}Content-Length: {}", self.http, body.len());
         socket.write_all(format!("{head}\r\n\r\n{body}").as_bytes()).unwrap();
-        socket.read_to_string(&mut response).unwrap();
-        (response.split(' ').nth(1).unwrap().parse().unwrap(), response)
+        socket
     }
 }
