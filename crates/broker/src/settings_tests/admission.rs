@@ -185,16 +185,14 @@ fn the_tokens_of_a_deleted_user_are_removed() {
 
 #[test]
 fn planted_bugs_let_anonymous_and_deleted_users_in() {
-    let rules: [(Bug, fn()); 4] = [
+    let rules: [(Bug, fn()); 5] = [
         (Bug::E30, the_listener_between_nodes_serves_no_anonymous_client),
         (Bug::E31, a_single_node_accepts_no_anonymous_node),
         (Bug::E32, the_connections_of_a_deleted_user_are_closed_at_once),
         (Bug::E33, the_tokens_of_a_deleted_user_are_removed),
+        (Bug::E34, an_anonymous_listener_on_loopback_opens_no_other),
     ];
     for (bug, test) in rules {
-        plant::arm(Some(bug));
-        let has_failed = std::panic::catch_unwind(test).is_err();
-        plant::arm(None);
-        assert!(has_failed, "{bug:?}");
+        plant::assert_caught(bug, test);
     }
 }

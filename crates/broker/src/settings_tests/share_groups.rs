@@ -119,6 +119,14 @@ fn dead_letters_are_deleted_with_their_topic_and_a_namesake_is_not() {
 }
 
 #[test]
+fn without_its_rule_dead_letters_would_outlive_their_topic() {
+    base::plant::assert_caught(
+        base::plant::Bug::H10,
+        dead_letters_are_deleted_with_their_topic_and_a_namesake_is_not,
+    );
+}
+
+#[test]
 fn dead_letters_wait_while_their_name_is_taken() {
     for (taken, why) in [("__dlq.t", "needs errors.deadletterqueue.group.enable"), ("__dlq_t", "collides")] {
         let mut worker = default_worker();

@@ -376,7 +376,10 @@ pub(super) fn delete(
         let outcome = delete_one(image, soft, &topic).inspect(|(name, id)| {
             // The readers of a later topic with this name must not get its dead letters.
             let doomed = core::iter::successors(Some((name.as_str(), *id)), |(source, _)| {
-                image.dead_letter_topic(source).map(|letters| (&*letters.name, letters.id))
+                image
+                    .dead_letter_topic(source)
+                    .filter(|_| !planted!(H10))
+                    .map(|letters| (&*letters.name, letters.id))
             });
             for (name, id) in doomed.filter(|(_, id)| gone.insert(*id)) {
                 records.push(Record::RemoveTopic { id });

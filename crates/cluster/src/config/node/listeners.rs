@@ -194,7 +194,8 @@ impl ListenerConfig {
     #[must_use]
     pub fn authenticates_clients(&self) -> bool {
         let for_clients = self.all.iter().filter(|listener| !self.is_controller_listener(&listener.name));
-        let (local, remote): (Vec<_>, Vec<_>) = for_clients.partition(|listener| is_loopback(&listener.host));
+        let (local, remote): (Vec<_>, Vec<_>) =
+            for_clients.partition(|listener| is_loopback(&listener.host) && !base::planted!(E34));
         let deciding = if remote.is_empty() { local } else { remote };
         !deciding.is_empty() && deciding.iter().all(|listener| self.authenticates(&listener.name))
     }
