@@ -271,7 +271,8 @@ impl Transactor {
         if !matches!(std::mem::replace(&mut self.sent, SentRequest::None), SentRequest::Step) {
             return;
         }
-        if !self.is_new && !matches!(self.steps.back(), Some(Step::Init { .. })) {
+        let is_old_producer = !self.is_new && self.audits.is_none();
+        if is_old_producer && !matches!(self.steps.back(), Some(Step::Init { .. })) {
             // The lost request may arrive late, and be taken for one of the next transaction if that has the same epoch. Kafka's
             // client takes that risk; KIP-890 removes it.
             self.steps.push_back(Step::Init { continues: true });
