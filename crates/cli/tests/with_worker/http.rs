@@ -84,20 +84,30 @@ fn a_posted_script_has_the_permissions_of_its_user() {
 }
 
 #[test]
-fn the_continuous_query_of_a_deleted_user_ends() {
-    let node = Node::secure(&["sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512"]);
-    let as_admin = |command: &str, input| node.say(&format!("{command} --command-config admin"), input);
-    as_admin("user set bob", "bob");
-    as_admin("acl add --user bob --operation read --topic t", "");
-    as_admin("produce t", r#"{"n":1}"#);
-    let headers = format!("{MARKER}Authorization: Basic Ym9iOmJvYg==\r\n");
-    let response = node.send("POST /sql?follow", &headers, "CREATE TABLE t (n INT); SELECT n FROM t");
-    let mut lines = BufReader::new(response).lines().map(Result::unwrap);
-    assert!(lines.any(|line| line.contains(r#"{"insert":[1]}"#)));
-    as_admin("user delete bob", "");
-    as_admin("produce t", r#"{"n":2}"#);
-    let rest: String = lines.collect();
-    assert!(rest.contains("User:bob was deleted") && !rest.contains("insert"), "{rest}");
+fn a_continuous_query_ends_with_its_login() {
+    for end in ["logout", "user set bob", "user delete bob"] {
+        let node = Node::secure(&["sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512"]);
+        let as_admin = |command: &str, input| node.say(&format!("{command} --command-config admin"), input);
+        as_admin("user set bob", "bob");
+        as_admin("acl add --user bob --operation read --topic t", "");
+        as_admin("produce t", r#"{"n":1}"#);
+        let login = node.ask("POST /ui/api/login", MARKER, r#"{"user":"bob","password":"bob"}"#).1;
+        let cookie = login.split_once("set-cookie: ").unwrap().1.split(';').next().unwrap();
+        let headers = match end {
+            "logout" => format!("{MARKER}Cookie: {cookie}\r\n"),
+            _ => format!("{MARKER}Authorization: Basic Ym9iOmJvYg==\r\n"),
+        };
+        let response = node.send("POST /sql?follow", &headers, "CREATE TABLE t (n INT); SELECT n FROM t");
+        let mut lines = BufReader::new(response).lines().map(Result::unwrap);
+        assert!(lines.any(|line| line.contains(r#"{"insert":[1]}"#)));
+        match end {
+            "logout" => assert_eq!(node.ask("POST /ui/api/logout", &headers, "").0, 200),
+            command => drop(as_admin(command, "another password")),
+        }
+        as_admin("produce t", r#"{"n":2}"#);
+        let rest: String = lines.collect();
+        assert!(rest.contains("The login has ended") && !rest.contains("insert"), "{end}: {rest}");
+    }
 }
 
 #[test]

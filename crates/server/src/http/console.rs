@@ -5,7 +5,7 @@ use super::console_login::{Login, Logins, cookie, token};
 use super::console_logout::{self, since_last_logout};
 use super::console_ticket::{EndedTickets, Ticket};
 use super::login::{caller, requires_login};
-use super::revocation::{StreamFormat, has_password, until_deleted};
+use super::revocation::{StreamFormat, while_logged_in};
 use super::schemas::{SchemaService, as_registry_error};
 use super::{HttpState, Phase, State};
 use crate::{gateway, settings, sql};
@@ -272,11 +272,9 @@ impl ConsoleService {
         if caller.principal == Principal::ANONYMOUS && requires_login(&node.view()) {
             return Ok(respond(console::login_needed()));
         }
-        let deletable = has_password(node, &caller).then(|| caller.clone());
-        let mut answer = self.data_for(console, node, caller, (&head, method, path), &body).await?;
-        if let Some(caller) = deletable {
-            answer = until_deleted(answer, node.clone(), caller, StreamFormat::Events);
-        }
+        let is_logged_in = self.login_check((node, client), &head.headers, &caller);
+        let answer = self.data_for(console, node, caller, (&head, method, path), &body).await?;
+        let mut answer = while_logged_in(answer, StreamFormat::Events, is_logged_in);
         // The login may have ended in the meantime.
         let renewed =
             self.ticket(node, &head.headers).and_then(|ticket| ticket.renewed(node.clock.now().wall));
@@ -333,13 +331,24 @@ impl ConsoleService {
         }
         node.check_login(&caller)?;
         request.read_only = console.check_user(&caller, Method::Post).is_err();
-        let is_deletable = has_password(node, &caller);
+        let is_logged_in = self.login_check((node, client), &head.headers, &caller);
         let answer = super::scripts::answer(&self.http, &self.shared.scripts, &caller, request).await;
-        Ok(if is_deletable {
-            until_deleted(answer, node.clone(), caller, StreamFormat::SqlLines)
-        } else {
-            answer
-        })
+        Ok(while_logged_in(answer, StreamFormat::SqlLines, is_logged_in))
+    }
+
+    /// Returns a test of whether a new request with the same credentials would still be that of `caller`.
+    fn login_check(
+        &self,
+        (node, client): (&State, &HttpClient),
+        headers: &HeaderMap,
+        caller: &Caller,
+    ) -> impl Fn() -> bool + Send + use<> {
+        let (service, node, client) = (self.clone(), node.clone(), client.clone());
+        let (headers, principal) = (headers.clone(), caller.principal.clone());
+        move || {
+            service.user_of_cookie(&node, &headers).is_some()
+                || node.still_accepts(&client, &headers, &principal)
+        }
     }
 
     /// The login in the cookie of a request, if all nodes accept it.
@@ -358,15 +367,17 @@ impl ConsoleService {
         (node, client): (&State, &HttpClient),
         headers: &HeaderMap,
     ) -> Result<Caller, Refused> {
-        if let Some(ticket) = self.ticket(node, headers) {
-            return Ok(caller(Principal::user(ticket.user), client.host));
-        }
-        let login = self.shared.logins.find(headers, node.clock.now().mono);
-        let login = login.filter(|login| node.is_known(&node.view(), &login.user, login.password));
-        match login {
-            Some(login) => Ok(caller(Principal::user(login.user), client.host)),
+        match self.user_of_cookie(node, headers) {
+            Some(user) => Ok(caller(Principal::user(user), client.host)),
             None => node.caller(client, headers).await,
         }
+    }
+
+    fn user_of_cookie(&self, node: &State, headers: &HeaderMap) -> Option<String> {
+        self.ticket(node, headers).map(|ticket| ticket.user).or_else(|| {
+            let login = self.shared.logins.find(headers, node.clock.now().mono)?;
+            node.is_known(&node.view(), &login.user, login.password).then_some(login.user)
+        })
     }
 
     async fn login(&self, (node, client): (&State, &HttpClient), body: &[u8]) -> Result<Answer, Refused> {

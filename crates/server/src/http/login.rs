@@ -67,9 +67,7 @@ impl State {
     pub(super) async fn caller(&self, client: &HttpClient, headers: &HeaderMap) -> Result<Caller, Refused> {
         let view = self.view();
         let Some(value) = headers.get(header::AUTHORIZATION) else {
-            let user = client.subject.as_deref().map(|subject| user_of_certificate(&view, subject));
-            let principal = user.map_or(Principal::ANONYMOUS, Principal::user);
-            return Ok(caller(principal, client.host));
+            return Ok(caller(principal_of_connection(&view, client), client.host));
         };
         if !client.is_encrypted && !client.host.is_loopback() {
             let text = "Passwords and tokens are accepted over https only, except from this machine.\n";
@@ -90,6 +88,23 @@ impl State {
                 tokio::time::sleep(delay).await;
                 Err(login_needed("The login has failed: wrong user, password or token.\n"))
             }
+        }
+    }
+
+    /// Whether the credentials that [`Self::caller`] has accepted as those of `principal` are still valid. It derives no keys.
+    pub(super) fn still_accepts(
+        &self,
+        client: &HttpClient,
+        headers: &HeaderMap,
+        principal: &Principal,
+    ) -> bool {
+        let view = self.view();
+        match headers.get(header::AUTHORIZATION).and_then(|value| claim(value.to_str().ok()?)) {
+            Some(Claim::Password { user, password }) => {
+                self.is_known(&view, &user, PasswordDigest::of(password.expose()))
+            }
+            Some(Claim::Token(token)) => check_token(&view, &token, self.clock.now().wall).is_some(),
+            None => principal_of_connection(&view, client) == *principal,
         }
     }
 
@@ -281,6 +296,11 @@ fn check_token(view: &View, token: &str, now: base::Timestamp) -> Option<Princip
             Err(Refusal::Invalid(_) | Refusal::NotYet(_)) => None,
         };
     listeners.into_iter().find_map(check)
+}
+
+fn principal_of_connection(view: &View, client: &HttpClient) -> Principal {
+    let user = client.subject.as_deref().map(|subject| user_of_certificate(view, subject));
+    user.map_or(Principal::ANONYMOUS, Principal::user)
 }
 
 /// A credential that no password has.

@@ -1,14 +1,13 @@
-//! Ends the responses that stream records, such as a live view or a continuous query, when their user is deleted.
+//! Ends the responses that stream records, such as a live view or a continuous query, when their login ends.
 
-use super::State;
 use super::connections::{Answer, Payload};
-use broker::{Caller, Principal};
 use jobs::protocol::Event;
 use std::time::Duration;
 use tokio::sync::mpsc::channel;
 
-/// How often the user of a stream without data is looked up.
+/// How often the login of a stream without data is checked.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const ENDED: &str = "The login has ended: the user has logged out or was deleted, or its password or token is no longer valid";
 
 /// The format of a stream, which decides how it reports its end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,14 +18,12 @@ pub(super) enum StreamFormat {
     SqlLines,
 }
 
-/// Whether a user has a password, and so can be deleted. Look it up before the work of a request begins.
-pub(super) fn has_password(node: &State, caller: &Caller) -> bool {
-    caller.principal != Principal::ANONYMOUS
-        && !State::proofs(&node.view(), &caller.principal.name).is_empty()
-}
-
-/// The same response, but a stream ends before its first part after the user has lost its password.
-pub(super) fn until_deleted(answer: Answer, node: State, caller: Caller, format: StreamFormat) -> Answer {
+/// The same response, but a stream ends instead of sending a part for which `is_logged_in` is false.
+pub(super) fn while_logged_in(
+    answer: Answer,
+    format: StreamFormat,
+    is_logged_in: impl Fn() -> bool + Send + 'static,
+) -> Answer {
     answer.map(|payload| {
         let Payload::Stream(mut source) = payload else { return payload };
         let (sender, receiver) = channel(1);
@@ -41,7 +38,7 @@ pub(super) fn until_deleted(answer: Answer, node: State, caller: Caller, format:
                     () = sender.closed() => return,
                     () = tokio::time::sleep(CHECK_INTERVAL) => bytes::Bytes::new(),
                 };
-                if !has_password(&node, &caller) {
+                if !is_logged_in() {
                     break;
                 }
                 if !part.is_empty() {
@@ -51,7 +48,7 @@ pub(super) fn until_deleted(answer: Answer, node: State, caller: Caller, format:
             }
             drop(source);
             if format == StreamFormat::SqlLines {
-                let error = Event::error(format!("{} was deleted", caller.principal)).to_line();
+                let error = Event::error(ENDED.to_owned()).to_line();
                 let line_end: &[u8] = if is_within_line { b"\n" } else { b"" };
                 let _gone = sender.send([line_end, error.as_bytes()].concat().into()).await;
             }
