@@ -256,6 +256,31 @@ fn a_controller_from_a_snapshot_stays_down_until_it_gets_the_metadata_of_a_broke
 }
 
 #[test]
+fn a_broker_replaces_the_only_controller_by_the_printed_steps() {
+    let mut cluster = Cluster::new(&["controller", "broker", "broker"]);
+    cluster.says("topic create orders -p 2", 0, "");
+    cluster.produce("orders", 2, 0..100);
+    cluster.signal("-KILL", &[1, 2, 3]);
+    let said =
+        cluster.says("cluster recover 2 --voters-stopped", 0, "add the role controller to process.roles");
+    assert!(
+        said.contains("replace controller.quorum.voters by controller.quorum.bootstrap.servers"),
+        "{said}"
+    );
+    cluster.says(&format!("cluster recover 3 --join {} --discard-newer-metadata", quorum_id(&said)), 0, "");
+    cluster.shell(&format!(
+        "rm -r 1; sed -i 's/roles=broker$/roles=broker,controller/' 2.properties
+         sed -i 's/quorum.voters=.*/quorum.bootstrap.servers={}/' ?.properties",
+        cluster.addresses[1][1]
+    ));
+    cluster.start_all(&[2, 3]);
+    cluster.start_all(&[1]);
+    cluster.says("cluster add --voter 1", 0, "");
+    cluster.produce("orders", 2, 100..120);
+    cluster.has("orders", 2, 120);
+}
+
+#[test]
 fn brokers_keep_their_replicas_and_give_a_dedicated_controller_their_newer_metadata() {
     let mut cluster = Cluster::new(&["controller", "controller", "controller", "broker", "broker"]);
     cluster.says("topic create orders -p 2 --replication-factor 1", 0, "");

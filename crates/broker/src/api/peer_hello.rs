@@ -61,7 +61,7 @@ pub(super) fn handle(
         let message = format!(
             "node {id} belongs to cluster {own}, not to {theirs}. These ids are drawn when a cluster forms, whatever CLUSTER_ID is. If a \
              controller has formed a new cluster after losing its disk, empty its data directory and name the other controllers in its \
-             controller.quorum.bootstrap.servers. If there are none, restore its directory from a backup"
+             controller.quorum.bootstrap.servers. If there are none, stop all nodes, and run `ottla cluster recover DIR --dry-run` on a broker"
         );
         PeerHelloResponse { cluster_id: own, ..refused(ErrorCode::InconsistentClusterId, message) }
     } else if route == Route::Broker

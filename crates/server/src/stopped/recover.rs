@@ -226,12 +226,21 @@ fn shrunk_topics(plan: &QuorumRecovery) -> BTreeMap<&str, (usize, bool)> {
 }
 
 fn next_steps(node: BrokerId, plan: &QuorumRecovery) -> Vec<String> {
-    let role = if plan.was_voter { "" } else { ", with the role controller in its process.roles" };
-    let mut steps = vec![
-        format!("on each other broker that still has its data, run {}", join_command(plan.quorum)),
-        format!("start node {node}{role}, and those brokers"),
+    let mut steps =
+        vec![format!("on each other broker that still has its data, run {}", join_command(plan.quorum))];
+    if !plan.was_voter {
+        steps.extend([
+            format!(
+                "in the config file of node {node}, add the role controller to process.roles, and have a controller listener in listeners, such as CONTROLLER://HOST:9093"
+            ),
+            "in the files of all nodes, replace controller.quorum.voters by controller.quorum.bootstrap.servers=HOST:9093, with the address of that listener"
+                .to_owned(),
+        ]);
+    }
+    steps.extend([
+        format!("start node {node}, and those brokers"),
         "start the other nodes with empty data directories, and add voters with `ottla cluster add --voter ID`".to_owned(),
-    ];
+    ]);
     let explicit = shrunk_topics(plan).into_iter().filter(|(_, (_, is_implicit))| !is_implicit);
     steps.extend(explicit.map(|(name, (factor, _))| {
         format!("run `ottla topic alter {name} --replication-factor {factor} --wait`")

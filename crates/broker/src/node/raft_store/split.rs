@@ -11,7 +11,7 @@ const FILE: &str = "quorum-split";
 fn refusal(evidence: &str) -> String {
     format!(
         "{evidence}: the controllers' disks are older than the cluster, as after a restore from a snapshot. Stop all nodes. Run `ottla cluster recover` \
-         on a node that has kept its disk, or on a dedicated controller with `--metadata-from THAT_NODE --discard-newer-metadata`. \
+         on the node with the newest metadata among those that have kept their disks (`--dry-run` shows them), or on a dedicated controller with `--metadata-from THAT_NODE --discard-newer-metadata`. \
          Until then, the file {FILE} keeps this node from starting"
     )
 }
