@@ -34,7 +34,7 @@ pub enum Part {
 /// What an operation covers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Selection {
-    /// Only these topics and their committed offsets. If it is empty, the whole cluster.
+    /// Only these topics, their dead letters and their committed offsets. If it is empty, the whole cluster.
     pub topics: BTreeSet<String>,
     /// Topics that are left out.
     pub excluded: BTreeSet<String>,
@@ -120,13 +120,17 @@ impl Selection {
         !self.skipped.contains(&part) && (self.topics.is_empty() || part == Part::Offsets)
     }
 
+    /// The dead letters of a topic go with it.
     pub(crate) fn has_topic(&self, name: &str) -> bool {
+        let source = cluster::dead_letters::source_of(name);
+        let is_in =
+            |names: &BTreeSet<String>| names.contains(name) || source.is_some_and(|it| names.contains(it));
         let is_named = if self.topics.is_empty() {
             self.has(Part::Jobs) || !is_job_state(name)
         } else {
-            self.topics.contains(name)
+            is_in(&self.topics)
         };
-        is_named && !self.excluded.contains(name)
+        is_named && !is_in(&self.excluded)
     }
 
     /// What it leaves out, in words.

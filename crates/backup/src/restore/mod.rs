@@ -59,6 +59,11 @@ pub async fn restore(
             .await?;
     send(&run, "the restore", RestoreMetadataRequest::default()).await.map_err(unsupported)?;
     let mut selected = selected(manifest, &how.selection);
+    if how.new_name.is_some() || !how.partitions.is_empty() {
+        for letters in selected.topics.extract_if(.., |topic| !how.selection.topics.contains(&topic.name)) {
+            run.note(format!("not restored: the dead letters in {}", letters.name));
+        }
+    }
     if !how.partitions.is_empty() {
         partitions::select(&run, &mut selected, how).await?;
     }

@@ -6,6 +6,7 @@ use admin::undelete::{Deleted, Plan, Survey};
 use base::Span;
 use clap::Args;
 use client::{Admin, OffsetSpec, Transport as _};
+use cluster::dead_letters;
 
 /// Brokers take a moment to learn of a deletion.
 const SURVEYS: u32 = 10;
@@ -14,7 +15,7 @@ const PAUSE: Span = Span::from_millis(200);
 /// `ottla topic restore`
 #[derive(Debug, Args)]
 pub(crate) struct Restore {
-    /// The deleted topic. Without it, the topics that can be restored are listed.
+    /// The deleted topic, which comes back with its dead letters. Without it, the topics that can be restored are listed.
     name: Option<String>,
     /// Its id, if several topics of that name were deleted.
     #[arg(long, requires = "name", allow_hyphen_values = true)]
@@ -48,9 +49,25 @@ impl Restore {
                 || survey.topics.iter().map(json).collect(),
             );
         };
-        let plan = self.plan(&admin, name).await?;
         let new_name = self.new_name.as_ref().unwrap_or(name);
-        plan.apply(&admin, new_name, self.dry_run).await.map_err(|error| {
+        self.restore(&admin, name, new_name).await?;
+        // The deletion has taken the dead letters too.
+        let (letters, new_letters) = (dead_letters::topic_of(name), dead_letters::topic_of(new_name));
+        let deleted = Survey::take(&admin, Some(&letters)).await?.topics;
+        match (deleted.len(), &self.id) {
+            (0, _) => Ok(()),
+            (1, None) => self.restore(&admin, &letters, &new_letters).await,
+            _ => Err(Failure::failed(format!(
+                "the dead letters may be those of another topic {name}, and are not restored. If they belong to this one, run \
+                 `ottla topic restore {letters} --as {new_letters} --id ID`\n{}",
+                listing(&deleted)
+            ))),
+        }
+    }
+
+    async fn restore(&self, admin: &Admin, name: &str, new_name: &str) -> Done {
+        let plan = self.plan(admin, name, new_name).await?;
+        plan.apply(admin, new_name, self.dry_run).await.map_err(|error| {
             if error.code() == client::ErrorCode::TopicAlreadyExists {
                 return Failure::failed(format!("{error} Use --as NAME, or delete that topic first"));
             }
@@ -73,7 +90,7 @@ impl Restore {
         if self.dry_run {
             return say("nothing was changed");
         }
-        self.await_records(&admin, new_name, &plan).await?;
+        self.await_records(admin, new_name, &plan).await?;
         say(&format!(
             "restored {new_name}; check its groups with `ottla group describe`, and resume the jobs that read it"
         ))?;
@@ -92,11 +109,10 @@ impl Restore {
         Ok(())
     }
 
-    async fn plan(&self, admin: &Admin, name: &str) -> Done<Plan> {
+    async fn plan(&self, admin: &Admin, name: &str, target: &str) -> Done<Plan> {
         let mut attempts = 1..SURVEYS;
         loop {
             let survey = Survey::take(admin, Some(name)).await?;
-            let target = self.new_name.as_deref().unwrap_or(name);
             if survey.topics.is_empty()
                 && attempts.is_empty()
                 && admin.describe_topics(&[target]).await.is_ok()

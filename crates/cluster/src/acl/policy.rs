@@ -106,8 +106,8 @@ impl Policy {
     ) -> Verdict<'a> {
         let own = self.decide_by_name(acls, subject, (operation, resource, name));
         let is_denied = !own.is_allowed && matches!(own.reason, Reason::Acl(_));
-        let follows_source =
-            operation == Operation::Read || (operation == Operation::Describe && !own.is_allowed);
+        let follows_source = operation == Operation::Read
+            || (matches!(operation, Operation::Describe | Operation::DescribeConfigs) && !own.is_allowed);
         match dead_letters::source_of(name) {
             Some(source)
                 if resource == ResourceType::Topic && follows_source && !is_denied && !planted!(H9) =>

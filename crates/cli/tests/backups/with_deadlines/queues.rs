@@ -92,6 +92,21 @@ fn without_any_setting_a_rejected_record_is_kept_reported_and_redriven() {
 }
 
 #[test]
+fn dead_letters_come_back_with_their_topic() {
+    for remedy in ["topic restore t", "backup restore backup --topic t"] {
+        let site = Site::new();
+        let node = queue(&site, "");
+        accept_all_but(&node, 4, Acknowledgement::Reject);
+        drains(&node, 0..0);
+        node.ok("backup create backup --topic t");
+        node.ok("topic delete t");
+        node.ok(remedy);
+        node.ok("redrive t --group g");
+        drains(&node, 4..5);
+    }
+}
+
+#[test]
 fn a_record_that_only_fits_with_compression_is_redriven() {
     let site = Site::new();
     let node = site.start("data");
