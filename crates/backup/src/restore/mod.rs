@@ -19,6 +19,7 @@ use base::Timestamp;
 use client::core::Target;
 use client::{AdminError, CallError, ClusterSettings, ErrorCode};
 use cluster::config::{Overrides, PRODUCER_ID_MARGIN, RESTORE_CLIENT_ID};
+use cluster::dead_letters;
 use plan::{Planned, Stage};
 use std::collections::BTreeSet;
 use wire::restore_metadata::RestoreMetadataRequest;
@@ -60,7 +61,9 @@ pub async fn restore(
     send(&run, "the restore", RestoreMetadataRequest::default()).await.map_err(unsupported)?;
     let mut selected = selected(manifest, &how.selection);
     if how.new_name.is_some() || !how.partitions.is_empty() {
-        for letters in selected.topics.extract_if(.., |topic| !how.selection.topics.contains(&topic.name)) {
+        let companions =
+            BTreeSet::from_iter(selected.topics.iter().map(|it| dead_letters::topic_of(&it.name)));
+        for letters in selected.topics.extract_if(.., |topic| companions.contains(&topic.name)) {
             run.note(format!("not restored: the dead letters in {}", letters.name));
         }
     }
