@@ -60,18 +60,19 @@ pub async fn restore(
             .await?;
     send(&run, "the restore", RestoreMetadataRequest::default()).await.map_err(unsupported)?;
     let mut selected = selected(manifest, &how.selection);
+    let mut omissions = how.selection.omissions();
     if how.new_name.is_some() || !how.partitions.is_empty() {
         let companions =
             BTreeSet::from_iter(selected.topics.iter().map(|it| dead_letters::topic_of(&it.name)));
         for letters in selected.topics.extract_if(.., |topic| companions.contains(&topic.name)) {
-            run.note(format!("not restored: the dead letters in {}", letters.name));
+            omissions.push(format!("the dead letters in {}", letters.name));
         }
     }
     if !how.partitions.is_empty() {
         partitions::select(&run, &mut selected, how).await?;
     }
     *run.report.borrow_mut() = selected.report();
-    how.selection.omissions().into_iter().for_each(|what| run.note(format!("not restored: {what}")));
+    omissions.into_iter().for_each(|what| run.note(format!("not restored: {what}")));
     let mut planned = plan::plan(&run, &selected, how, now).await?;
     // An import has read its files already.
     if manifest.generation > 0 {
