@@ -99,12 +99,12 @@ fn dead_letters_come_back_with_their_topic() {
         accept_all_but(&node, 4, Acknowledgement::Reject);
         drains(&node, 0..0);
         node.ok("backup create backup --topic t");
-        node.says("backup restore backup --topic t --as u", 0, "not restored: the dead letters in __dlq.t");
-        assert_eq!(node.extent("u"), Some(0..10));
         node.ok("topic delete t");
         node.ok(remedy);
         node.ok("redrive t --group g");
         drains(&node, 4..5);
+        node.says("backup restore backup --topic t --as u", 0, "not restored: the dead letters in __dlq.t");
+        assert_eq!(node.ok("consume u -e -f %k"), "0123456789");
     }
 }
 
