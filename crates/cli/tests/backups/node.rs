@@ -325,6 +325,7 @@ impl Node<'_> {
 
     /// Writes a transaction with one record for each outcome: committed, aborted, or left open.
     pub(crate) fn transact(&self, topic: &str, outcomes: &[Option<bool>]) {
+        let mut last_marker = None;
         self.admin(async |_| {
             let settings = ProducerSettings { cluster: self.settings(), ..ProducerSettings::new(Vec::new()) };
             let mut transactions = TransactionSettings::new("ledger");
@@ -340,14 +341,19 @@ impl Node<'_> {
                     headers: Vec::new(),
                     timestamp: None,
                 };
-                producer.send(record).await.unwrap().await.unwrap();
+                let offset = producer.send(record).await.unwrap().await.unwrap().offset.unwrap();
                 match outcome {
                     Some(true) => producer.commit().await.unwrap(),
                     Some(false) => producer.abort().await.unwrap(),
-                    None => {}
+                    None => continue,
                 }
+                last_marker = Some(offset.0 + 1);
             }
         });
+        // The coordinator responds before it writes the marker.
+        if let Some(marker) = last_marker {
+            eventually(|| self.extent(topic), |log| log.as_ref().is_some_and(|log| log.end > marker));
+        }
     }
 }
 
