@@ -323,6 +323,25 @@ fn a_topic_keeps_its_records_if_its_creation_and_the_deletion_of_its_predecessor
 }
 
 #[test]
+fn dead_letters_are_restored_by_a_second_run_but_never_by_a_guess() {
+    let node = Node::new();
+    node.says("topic create t", 0, "");
+    node.says("topic create __dlq.t -c errors.deadletterqueue.group.enable=true", 0, "");
+    node.says("topic delete __dlq.t", 0, "");
+    eventually(|| node.run("topic restore", "").1, |listing| listing.contains("__dlq.t"));
+    node.says("topic restore t", 0, "restored __dlq.t");
+
+    for command in ["topic delete t", "topic create t", "topic delete t"] {
+        node.says(command, 0, "");
+    }
+    let listing = eventually(|| node.run("topic restore", "").1, |listing| listing.lines().count() == 4);
+    let id = listing.lines().last().unwrap().split_whitespace().nth(1).unwrap();
+    node.says(&format!("topic restore t --id {id}"), 1, "`ottla topic restore __dlq.t --as __dlq.t --id ID`");
+    node.says("topic describe t", 0, "");
+    node.says("topic describe __dlq.t", 3, "");
+}
+
+#[test]
 fn a_deleted_topic_is_restored_with_its_records_and_settings() {
     let mut node = Node::new();
     node.says("topic create t -p 2 -c retention.ms=77777777", 0, "");

@@ -50,11 +50,24 @@ impl Restore {
             );
         };
         let new_name = self.new_name.as_ref().unwrap_or(name);
-        self.restore(&admin, name, new_name).await?;
         // The deletion has taken the dead letters too.
         let (letters, new_letters) = (dead_letters::topic_of(name), dead_letters::topic_of(new_name));
-        let deleted = Survey::take(&admin, Some(&letters)).await?.topics;
+        let is_deleted = async |topic| Done::Ok(!Survey::take(&admin, Some(topic)).await?.topics.is_empty());
+        let lacks_only_letters = admin.describe_topics(&[new_name]).await.is_ok()
+            && !is_deleted(name).await?
+            && is_deleted(&letters).await?;
+        if !lacks_only_letters {
+            self.restore(&admin, name, new_name).await?;
+        }
+        let Survey { topics: deleted, silent, .. } = Survey::take(&admin, Some(&letters)).await?;
         match (deleted.len(), &self.id) {
+            (0, _) if !silent.is_empty() => {
+                note(&format!(
+                    "warning: the brokers {} were not asked for dead letters. If they have the only replicas of {letters}, start them, and run the command again",
+                    list(&silent)
+                ));
+                Ok(())
+            }
             (0, _) => Ok(()),
             (1, None) => self.restore(&admin, &letters, &new_letters).await,
             _ => Err(Failure::failed(format!(
