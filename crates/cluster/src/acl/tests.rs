@@ -274,6 +274,24 @@ fn dead_letters_follow_their_source() {
 }
 
 #[test]
+fn the_settings_of_dead_letters_are_shown_with_those_of_their_source_but_not_changed() {
+    let (mut acls, resource) = (AclSet::default(), ResourceType::Topic);
+    let (name, principal, host) = ("pay".into(), "User:alice".into(), "*".into());
+    let (pattern, operation, permission) = (PatternType::Literal, Operation::All, Permission::Allow);
+    acls.insert(
+        Uuid([1; 16]),
+        Acl { resource, name, pattern, principal, host, operation, permission }.into(),
+    );
+    let subject = Subject { kind: "User", name: "alice", host: [10, 0, 0, 1].into(), groups: &[] };
+    let may =
+        |operation| Policy::default().decide(&acls, &subject, (operation, resource, "__dlq.pay")).is_allowed;
+    assert_eq!(
+        [Operation::DescribeConfigs, Operation::AlterConfigs, Operation::Write].map(may),
+        [true, false, false]
+    );
+}
+
+#[test]
 fn only_readers_of_a_topic_may_read_its_dead_letters() {
     dead_letters_follow_their_source();
     base::plant::assert_caught(Bug::H9, dead_letters_follow_their_source);

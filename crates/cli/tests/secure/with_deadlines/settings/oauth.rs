@@ -1,10 +1,12 @@
 //! The validation of OAuth tokens, and the refresh of their keys.
 
-use super::{AUTHORIZER, Case, Machine, Trial, case};
+use super::{AUTHORIZER, Case, Machine, Place, Trial, case};
 use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair as _};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde_json::{Value, json};
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::TcpStream;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 const OAUTH: &str = "listeners=PLAINTEXT://HOST:19092,SASL_PLAINTEXT://HOST:19093 sasl.enabled.mechanisms=OAUTHBEARER \
@@ -36,6 +38,28 @@ fn each_setting_takes_effect() {
     machine.check(CASES);
 }
 
+#[test]
+fn a_live_view_ends_when_its_token_expires() {
+    let machine = Machine::new(4);
+    publish(&machine, "keys", 1);
+    let trial = Trial { machine: &machine, setting: String::new(), place: Place::Nowhere };
+    let file =
+        format!("{OAUTH} sasl.oauthbearer.clock.skew.seconds=0 ottla.http.listeners=http://HOST:19094");
+    assert!(trial.node(&file, |t| {
+        t.ottla("topic create t").unwrap();
+        let (address, expiry) = (format!("{}:19094", machine.host), now() + 10);
+        let mut socket = TcpStream::connect(&address).unwrap();
+        let headers = format!(
+            "Host: {address}\r\nOttla-Console: 1\r\nAuthorization: Bearer {}",
+            token(&json!({"exp": expiry}))
+        );
+        write!(socket, "GET /ui/api/topics/t/tail HTTP/1.0\r\n{headers}\r\n\r\n").unwrap();
+        let mut lines = BufReader::new(socket).lines().map(Result::unwrap);
+        assert!(lines.any(|line| line.starts_with("data:")));
+        lines.all(|_| now() < expiry + 60) && now() >= expiry
+    }));
+}
+
 fn now() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs()
 }
@@ -50,16 +74,20 @@ fn publish(machine: &Machine, file: &str, seed: u8) {
     std::fs::write(machine.path(file), keys.to_string()).unwrap();
 }
 
-/// Whether a token that differs from a valid one in these claims has the permissions of an administrator.
-fn is_admin(trial: &Trial<'_>, changed: &Value) -> bool {
+/// A token that differs from a valid one of alice in these claims.
+fn token(changed: &Value) -> String {
     let mut claims =
         json!({"iss": "idp", "aud": "kafka", "sub": "alice", "iat": now(), "exp": now() + 3_600});
     claims.as_object_mut().unwrap().extend(changed.as_object().unwrap().clone());
     let message = [json!({"alg": "EdDSA", "kid": "1"}), claims]
         .map(|part| URL_SAFE_NO_PAD.encode(part.to_string()))
         .join(".");
-    let token = format!("{message}.{}", URL_SAFE_NO_PAD.encode(key(1).sign(message.as_bytes())));
-    std::fs::write(trial.machine.path("token"), token).unwrap();
+    format!("{message}.{}", URL_SAFE_NO_PAD.encode(key(1).sign(message.as_bytes())))
+}
+
+/// Whether such a token has the permissions of an administrator.
+fn is_admin(trial: &Trial<'_>, changed: &Value) -> bool {
+    std::fs::write(trial.machine.path("token"), token(changed)).unwrap();
     let client = "security.protocol=SASL_PLAINTEXT sasl.mechanism=OAUTHBEARER sasl.oauthbearer.token.endpoint.url=file:DIR/token";
     trial.check_client(client).is_some_and(|report| report.contains("AlterConfigs"))
 }
