@@ -28,11 +28,14 @@ fn posted_json_becomes_records() {
     }
     assert_eq!(node.ask("POST /topics/none", "", "1").0, 404);
     assert_eq!(post("", "Origin: https://other.test\r\n", "3").0, 403);
-    assert!(
-        post("", "Origin: https://shop.test\r\n", "4")
-            .1
-            .contains("access-control-allow-origin: https://shop.test")
-    );
+    let origin = "Origin: https://shop.test\r\n";
+    for (_, response) in [node.ask("OPTIONS /topics/t", origin, ""), post("", origin, "4")] {
+        let allowed = ["origin: https://shop.test", "credentials: true"];
+        assert!(
+            allowed.iter().all(|it| response.contains(&format!("access-control-allow-{it}"))),
+            "{response}"
+        );
+    }
     assert_eq!(
         node.say("consume t -e -f %k=%v;", ""),
         r#"a={"id":"a"};12345678901234567890.0={"id":12345678901234567890.0};=1;={"b": 2};=4;"#

@@ -40,10 +40,11 @@ pub(super) async fn answer(
         );
     }
     let mut answer = post(node, console, client, request).await.unwrap_or_else(|refused| *refused);
-    // Credentials are not allowed, so a browser adds none by itself to a request whose response it shows.
+    // A beacon is always sent with credentials. The console's cookie does not count here.
     if let Some(origin) = origin {
         answer.headers_mut().extend([
             (header::ACCESS_CONTROL_ALLOW_ORIGIN, origin),
+            (header::ACCESS_CONTROL_ALLOW_CREDENTIALS, HeaderValue::from_static("true")),
             (header::ACCESS_CONTROL_ALLOW_HEADERS, HeaderValue::from_static(ALLOWED_HEADERS)),
             (header::ACCESS_CONTROL_MAX_AGE, HeaderValue::from_static("3600")),
             (header::VARY, HeaderValue::from_static("Origin")),
