@@ -1,11 +1,12 @@
 //! Reads Avro records as typed values, by the specification's rules for schema resolution.
 //!
 //! Fields get the names that the reader's schema has for them, and its defaults fill in for missing ones. Fields that the
-//! reader lacks stay, and numbers keep the writer's type: the caller selects and promotes them.
+//! reader lacks stay, and numbers keep the writer's type: the caller selects and promotes them. Beyond the specification,
+//! the writer's aliases count too, so that a reader with an older schema follows a renamed field.
 
 use super::decode::Input;
 use super::row::scalar_type;
-use super::tree::{Primitive, Record, Shape, Tree, TypeId};
+use super::tree::{Field, Primitive, Record, Shape, Tree, TypeId};
 use super::{Misfit, encode, nests};
 use crate::digits::Digits;
 use crate::row::RowType;
@@ -125,10 +126,15 @@ impl Resolver {
                 let mut inner = Vec::new();
                 for (index, field) in other.fields.iter().enumerate() {
                     let aliases = field.aliases.iter().filter(|alias| !other.positions.contains_key(*alias));
-                    match [&field.name].into_iter().chain(aliases).find_map(|name| own.positions.get(name)) {
+                    let named =
+                        [&field.name].into_iter().chain(aliases).find_map(|name| own.positions.get(name));
+                    let is_renamed = |written: &Field| {
+                        written.aliases.contains(&field.name) && !other.positions.contains_key(&written.name)
+                    };
+                    match named.copied().or_else(|| own.fields.iter().position(is_renamed)) {
                         Some(at) => {
-                            own.fields[*at].name.clone_from(&field.name);
-                            inner.push((own.fields[*at].kind, field.kind));
+                            own.fields[at].name.clone_from(&field.name);
+                            inner.push((own.fields[at].kind, field.kind));
                         }
                         None => self.defaults[written].extend(default_of(reader, other, index)),
                     }
