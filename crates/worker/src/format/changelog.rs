@@ -10,7 +10,8 @@ use arrow::datatypes::TimeUnit;
 use formats::json_text::JsonText;
 use regex_lite::Regex;
 use sql::{EVENT_METADATA, Encoding, Envelope, Error, IGNORE_RECORD_KEY, Result, Table, text};
-use std::collections::BTreeMap;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) struct Changelog {
     envelope: Envelope,
@@ -21,6 +22,8 @@ pub(crate) struct Changelog {
     included: Vec<(&'static str, Regex)>,
     topic: String,
     encoding: Encoding,
+    /// The source tables of which this worker has read rows.
+    tables: RefCell<BTreeSet<String>>,
 }
 
 /// The changes in one record.
@@ -56,6 +59,7 @@ impl Changelog {
             included,
             topic: table.topic.clone(),
             encoding: table.value.clone(),
+            tables: RefCell::default(),
             columns: debezium::Columns::of(table),
             metadata: table.event_metadata().iter().map(|field| field.name().clone()).collect(),
         }))
@@ -132,6 +136,10 @@ impl Changelog {
             after,
             ..Event::default()
         };
+        let table = member(whole, "table").map_or("", JsonText::raw);
+        if !new.is_empty() && !self.tables.borrow().contains(table) {
+            self.tables.borrow_mut().insert(table.to_owned());
+        }
         let all: Vec<_> = match kind.as_str() {
             "I" | "INSERT" | "BOOTSTRAP-INSERT" => {
                 new.iter().map(|row| event(None, merged(&[*row]))).collect()
@@ -151,7 +159,14 @@ impl Changelog {
             "T" | "TRUNCATE" => {
                 return Err(Error::new("the source table was truncated, and its rows stay here"));
             }
-            "CREATE" | "ALTER" | "QUERY" | "CINDEX" | "DINDEX" | "BOOTSTRAP-START" | "BOOTSTRAP-COMPLETE" => {
+            "ERASE"
+                if self.tables.borrow().contains(table)
+                    || self.encoding.option("table.include").is_some() =>
+            {
+                return Err(Error::new("the source table was dropped, and its rows stay here"));
+            }
+            "ERASE" | "CREATE" | "ALTER" | "QUERY" | "CINDEX" | "DINDEX" | "BOOTSTRAP-START"
+            | "BOOTSTRAP-COMPLETE" => {
                 return Ok(Vec::new());
             }
             _ => Vec::new(),

@@ -3,17 +3,14 @@
 use super::position::Position;
 use arrow::datatypes::{DataType, FieldRef, i256};
 use arrow::temporal_conversions::{
-    date32_to_datetime, timestamp_ms_to_datetime, timestamp_ns_to_datetime, timestamp_us_to_datetime,
+    date32_to_datetime, time32ms_to_time, time64ns_to_time, time64us_to_time, timestamp_ms_to_datetime,
+    timestamp_ns_to_datetime, timestamp_us_to_datetime,
 };
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use formats::json_text::JsonText;
 use serde_json::Value;
 use sql::{Error, Result, Table};
-
-/// What Debezium sends for a large value of PostgreSQL that an update has not changed: as text, and as bytes.
-pub(crate) const UNCHANGED: [&str; 2] =
-    ["\"__debezium_unavailable_value\"", "\"X19kZWJleml1bV91bmF2YWlsYWJsZV92YWx1ZQ==\""];
 
 /// The connectors whose `before` never has placeholders. SQL Server and Db2 leave out large objects.
 const WHOLE_ROWS: [&str; 2] = ["mysql", "mariadb"];
@@ -57,9 +54,20 @@ impl Columns {
         }
     }
 
+    fn type_of(&self, name: &str) -> Option<&DataType> {
+        self.fields.iter().find(|own| own.name() == name).map(|own| own.data_type())
+    }
+
+    /// A value as SQL writes it, if the schema of its row explains it and its column does not take it as it is.
+    fn converted(&self, name: &str, value: JsonText<'_>, row: &Value) -> Option<String> {
+        if let Some(DataType::Time32(_)) = self.type_of(name) {
+            return time_of_day(value, field(row, name));
+        }
+        logical(value, field(row, name)).filter(|_| !self.takes_encoded(name, value))
+    }
+
     fn takes_encoded(&self, name: &str, value: JsonText<'_>) -> bool {
-        let declared = self.fields.iter().find(|own| own.name() == name).map(|own| own.data_type());
-        declared.is_some_and(|own| {
+        self.type_of(name).is_some_and(|own| {
             *own == DataType::Binary
                 || (*own == DataType::Utf8 && self.keeps_text)
                 || (own.is_numeric() && value.raw().parse::<i64>().is_ok())
@@ -129,9 +137,8 @@ pub(crate) fn encoded_column(json: &[u8], table: &Table) -> Option<String> {
     let schema: Value = serde_json::from_str(member(whole, "schema")?.raw()).ok()?;
     let mut members = member(member(whole, "payload")?, "after")?.members()?;
     members.find_map(|(name, value)| {
-        let name = name.string().filter(|name| columns.fields.iter().any(|own| own.name() == name))?;
-        logical(value, field(field(&schema, "after"), &name))?;
-        (!columns.takes_encoded(&name, value)).then(|| name.into_owned())
+        let name = name.string().filter(|name| columns.type_of(name).is_some())?;
+        columns.converted(&name, value, field(&schema, "after")).map(|_| name.into_owned())
     })
 }
 
@@ -147,8 +154,7 @@ fn with_logical_types(row: JsonText<'_>, schema: &Value, columns: &Columns) -> S
     let Some(members) = row.members().filter(|_| !schema.is_null()) else { return row.raw().to_owned() };
     let members = members.map(|(name, value)| {
         let column = name.string().unwrap_or_default();
-        let is_raw = columns.takes_encoded(&column, value);
-        let converted = logical(value, field(schema, &column)).filter(|_| !is_raw);
+        let converted = columns.converted(&column, value, schema);
         format!("{}:{}", name.raw(), converted.as_deref().unwrap_or(value.raw()))
     });
     format!("{{{}}}", members.collect::<Vec<_>>().join(","))
@@ -167,33 +173,20 @@ fn logical(value: JsonText<'_>, schema: &Value) -> Option<String> {
     Some(format!("\"{}\"", time(value.raw().parse().ok()?)?))
 }
 
+fn time_of_day(value: JsonText<'_>, schema: &Value) -> Option<String> {
+    let time = match schema["name"].as_str()?.rsplit('.').next()? {
+        "Time" => time32ms_to_time(value.raw().parse().ok()?),
+        "MicroTime" => time64us_to_time(value.raw().parse().ok()?),
+        "NanoTime" => time64ns_to_time(value.raw().parse().ok()?),
+        _ => None,
+    };
+    Some(format!("\"{}\"", time?))
+}
+
 /// The value is the base64 of an integer in two's complement.
-fn decimal(value: JsonText<'_>, scale: &str) -> Option<String> {
+pub(super) fn decimal(value: JsonText<'_>, scale: &str) -> Option<String> {
     let bytes = BASE64_STANDARD.decode(&*value.string()?).ok()?;
     let mut wide = [if *bytes.first()? < 0x80 { 0 } else { 0xff }; 32];
     wide.get_mut(32usize.checked_sub(bytes.len())?..)?.copy_from_slice(&bytes);
     Some(format!("{}E{}", i256::from_be_bytes(wide), -scale.parse::<i32>().ok()?))
-}
-
-/// The row with the previous values in place of unchanged ones. `None` if it has all its values.
-pub(crate) fn with_unchanged(row: &[u8], previous: Option<&[u8]>) -> Result<Option<String>> {
-    let parse = |row| JsonText::parse(std::str::from_utf8(row).ok()?).ok();
-    let Some(row) =
-        std::str::from_utf8(row).ok().filter(|row| UNCHANGED.iter().any(|marker| row.contains(marker)))
-    else {
-        return Ok(None);
-    };
-    let Some(members) = parse(row.as_bytes()).and_then(JsonText::members) else { return Ok(None) };
-    let members = members.map(|(name, value)| {
-        let known = || Some(parse(previous?)?.members()?.find(|(own, _)| own.string() == name.string())?.1);
-        let missing = || {
-            Error::new(format!(
-                "the event lacks the unchanged value of {}: in PostgreSQL, set REPLICA IDENTITY FULL on the table",
-                name.raw()
-            ))
-        };
-        let value = if UNCHANGED.contains(&value.raw()) { known().ok_or_else(missing)? } else { value };
-        Ok(format!("{}:{}", name.raw(), value.raw()))
-    });
-    Ok(Some(format!("{{{}}}", members.collect::<Result<Vec<_>>>()?.join(","))))
 }
