@@ -116,6 +116,49 @@ impl Aggregator {
         self.is_distinct || self.is_ordered
     }
 
+    /// Whether both store their groups alike.
+    pub(crate) fn is_like(&self, other: &Self) -> bool {
+        (self.function, &self.argument) == (other.function, &other.argument)
+    }
+
+    /// Whether [`Self::convert`] takes the accumulators of another.
+    pub(crate) fn can_convert(&self, old: &Self) -> bool {
+        let (from, to) = (&old.argument, &self.argument);
+        let is_wider = from.is_numeric()
+            && (to.is_floating() || (to.is_numeric() && !from.is_floating() && scale(to) >= scale(from)));
+        self.is_like(old)
+            || (self.function == old.function
+                && !self.has_occurrences()
+                && (is_wider || self.function == Function::Count))
+    }
+
+    /// The accumulator for the same values in the type of its own argument.
+    pub(crate) fn convert(
+        &self,
+        old: &Self,
+        Accumulator { count, total }: Accumulator,
+    ) -> Result<Accumulator> {
+        let convert = |values: &[Value]| -> Result<Vec<Value>> {
+            let column = old.codec.decode(values.iter().map(|value| &**value))?.remove(0);
+            let rows = self.codec.encode(&[cast(&column, &self.argument)?])?;
+            Ok((0..values.len()).map(|row| rows.get(row).into()).collect())
+        };
+        let total = match total {
+            _ if self.is_like(old) => total,
+            Total::Nothing | Total::Float(_) => total,
+            Total::Exact(sum) if self.argument.is_floating() => {
+                Total::Float(sum as f64 / 10f64.powi(scale(&old.argument).into()))
+            }
+            Total::Exact(sum) => {
+                let factor = 10i128.pow(scale(&self.argument).abs_diff(scale(&old.argument)).into());
+                Total::Exact(sum.checked_mul(factor).ok_or_else(|| self.overflow())?)
+            }
+            Total::Chosen(value) => Total::Chosen(convert(&[value])?.remove(0)),
+            Total::Collected(values) => Total::Collected(convert(&values)?),
+        };
+        Ok(Accumulator { count, total })
+    }
+
     pub(crate) fn arguments(&self, column: &ArrayRef) -> Result<Arguments> {
         let is_sum = matches!(self.function, Function::Sum | Function::Avg);
         let needs_rows = self.is_distinct || !(is_sum || self.function == Function::Count);

@@ -5,7 +5,7 @@ use crate::accumulator::{Accumulator, Aggregator, Function, Occurrences};
 use crate::changes::Changes;
 use crate::encoding::{Codec, Reader, bounded, overflow, put_bytes, put_int, unbounded};
 use crate::operator::{Context, Stateful};
-use crate::state::{Space, State};
+use crate::state::{Entry, Space, State};
 use crate::timers::{Timer, Timers};
 use arrow::array::Int8Array;
 use arrow::datatypes::{Schema, SchemaRef};
@@ -13,6 +13,9 @@ use datafusion_common::Result;
 use foldhash::fast::RandomState;
 use std::collections::HashMap;
 use std::rc::Rc;
+
+/// About the most bytes of groups in one batch of a pass over all of them.
+const PASS_BYTES: usize = 1 << 20;
 
 /// A call of an aggregate function.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -124,10 +127,8 @@ impl Aggregate {
     }
 
     fn store(&mut self, group: &Group, state: &mut State) {
-        let (key, mut value) = (self.state_key(&group.key, group.closes_at), Vec::new());
-        put_bytes(&mut value, overflow(&group.key));
-        put_int(&mut value, group.rows);
-        group.accumulators.iter().for_each(|accumulator| accumulator.write(&mut value));
+        let key = self.state_key(&group.key, group.closes_at);
+        let value = encode(overflow(&group.key), group.rows, &group.accumulators);
         match (self.exists(group), group.stored.is_some(), &mut self.windows) {
             (true, had_value, Some((_, timers))) => timers.set(state, key, value, had_value),
             (true, had_value, None) => state.set(key, value, had_value),
@@ -186,6 +187,68 @@ impl Aggregate {
             due.iter().zip(&groups).map(|(timer, group)| (unbounded(&timer.name, group.0), &group.2[..], 1));
         self.emit(&rows.collect::<Vec<_>>(), cx)
     }
+}
+
+/// What a job needs of an aggregate when its query or its column types change. A pass over the groups takes batches, and
+/// each returns where the next begins, or `None` after the last.
+impl Aggregate {
+    /// Whether its groups differ from those of another, but only so that [`Self::convert`] takes them.
+    pub(crate) fn widens(&self, old: &Self) -> bool {
+        let keys = |one: &Self| {
+            Vec::from_iter(one.output.fields()[..one.key_count()].iter().map(|key| key.data_type().clone()))
+        };
+        let pairs = || self.aggregators.iter().zip(&old.aggregators);
+        (keys(self), self.aggregators.len()) == (keys(old), old.aggregators.len())
+            && pairs().all(|(own, old)| own.can_convert(old))
+            && !pairs().all(|(own, old)| own.is_like(old))
+    }
+
+    /// Converts a batch of the groups that another has stored.
+    pub(crate) fn convert(&self, old: &Self, from: &[u8], state: &mut State) -> Result<Option<Vec<u8>>> {
+        let (entries, next) = self.batch(from, state)?;
+        for (key, value) in entries {
+            let (overflow, rows, accumulators) = old.decode(&value)?;
+            let calls = self.aggregators.iter().zip(&old.aggregators).zip(accumulators);
+            let converted: Vec<_> = calls
+                .map(|((own, old), accumulator)| own.convert(old, accumulator))
+                .collect::<Result<_>>()?;
+            state.put(key, encode(overflow, rows, &converted));
+        }
+        Ok(next)
+    }
+
+    /// Emits a batch of its groups as insertions. It has no windows, and is flushed.
+    pub(crate) fn restate(&self, from: &[u8], cx: &mut dyn Context) -> Result<Option<Vec<u8>>> {
+        let ((entries, next), prefix) = (self.batch(from, cx.state())?, self.groups.key(&[]).len());
+        let groups = entries.iter().map(|(_, value)| self.decode(value)).collect::<Result<Vec<_>>>()?;
+        let rows = entries
+            .iter()
+            .zip(&groups)
+            .map(|((key, _), group)| (unbounded(&key[prefix..], group.0), &group.2[..], 1));
+        self.emit(&rows.collect::<Vec<_>>(), cx).map(|()| next)
+    }
+
+    fn batch(&self, from: &[u8], state: &State) -> Result<(Vec<Entry>, Option<Vec<u8>>)> {
+        let (mut entries, mut bytes) = (Vec::new(), 0);
+        for entry in state.prefixed_from(&self.groups.key(&[]), from) {
+            let (key, value) = entry?;
+            if bytes >= PASS_BYTES {
+                return Ok((entries, Some(key)));
+            }
+            bytes += size_of::<Entry>() + key.len() + value.len();
+            entries.push((key, value));
+        }
+        Ok((entries, None))
+    }
+}
+
+/// The value of a group in the state.
+fn encode(overflow: &[u8], rows: i64, accumulators: &[Accumulator]) -> Vec<u8> {
+    let mut value = Vec::new();
+    put_bytes(&mut value, overflow);
+    put_int(&mut value, rows);
+    accumulators.iter().for_each(|accumulator| accumulator.write(&mut value));
+    value
 }
 
 impl Stateful for Aggregate {

@@ -39,7 +39,7 @@ pub use aggregate::{Aggregate, Call};
 pub use barrier::{Barrier, Promise};
 pub use changes::Changes;
 pub use first::First;
-pub use graph::{Dataflow, Edge, Evaluated, NodeId, Operator, Output};
+pub use graph::{Cursor, Dataflow, Edge, Evaluated, NodeId, Operator, Output};
 pub use join::{Expiry, Join};
 pub use operator::{Context, Stateful};
 pub use over::{Analytic, Frame, Over, OverShape};

@@ -8,7 +8,7 @@ use datafusion_common::Result;
 use datafusion_physical_expr::PhysicalExprRef;
 
 /// An operator that remembers something.
-pub trait Stateful {
+pub trait Stateful: std::any::Any {
     /// Processes changes of its first or second input.
     ///
     /// # Errors

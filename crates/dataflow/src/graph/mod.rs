@@ -1,5 +1,9 @@
 //! The tree of operators, and how changes and watermarks move through it.
 
+mod revision;
+
+pub use revision::Cursor;
+
 use crate::changes::{self, Changes};
 use crate::operator::{Context, Stateful};
 use crate::state::State;
