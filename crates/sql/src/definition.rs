@@ -19,7 +19,7 @@ pub struct Definition {
     pub statement: String,
     /// The statements that define the tables and views that it uses.
     pub relations: Vec<String>,
-    /// The columns that the topics had when the job was created, as `CREATE TABLE` statements by name.
+    /// The columns of its undeclared topics, as `CREATE TABLE` statements by name.
     pub topics: BTreeMap<String, String>,
     /// What happens to bad records.
     pub on_error: OnError,
@@ -43,6 +43,12 @@ pub struct Definition {
     /// Whether it is a [`Replication`](crate::Replication), which has no plan. From `ottla.version` 10 on.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_replication: bool,
+    /// Counts the changes after which it writes all rows again from its state. From `ottla.version` 17 on, like the next field.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub edition: Option<u32>,
+    /// The `topics` before they were last widened. The state may still have their types.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub narrower: Option<BTreeMap<String, String>>,
 }
 
 impl Definition {
@@ -66,6 +72,11 @@ impl Definition {
             && job.is_stateful()
             && job.query.schema.index_of(crate::Hidden::Rowtime.name()).is_err();
         Ok(job)
+    }
+
+    /// Makes the job write all rows again from its state.
+    pub fn restate(&mut self) {
+        self.edition = Some(self.edition.unwrap_or(0) + 1);
     }
 
     pub(crate) fn parse(&self) -> Result<(Relations, Write)> {

@@ -31,7 +31,7 @@ pub use input::sql_options::HEADER_PREFIX;
 use kernels::functions;
 pub use kernels::{Error, Position, Result, text, types};
 pub use parser::{IfExists, Statement, parse};
-pub use plan::{Job, Key, Query, Reading, Source, Wanted};
+pub use plan::{Job, Key, Query, Reading, Source, Wanted, Widening, published};
 pub use replication::{Login, Replication, TablePattern};
 pub use session::{Naming, NewJob, Outcome, Outline, OutlinedJob, Session};
 pub use settings::OnError;

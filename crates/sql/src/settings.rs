@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 const ZONE: &str = "table.local-time-zone";
 pub(crate) const JOB_NAME: &str = "pipeline.name";
 const IDLE_TIMEOUT: &str = "table.exec.source.idle-timeout";
+const OLD_ROWS: &str = "ottla.old-rows";
 const DELAY: &str = "ottla.watermark.delay";
 
 /// The beginnings of the keys that may change a result, separated by spaces. Flink ignores keys that it does not know.
@@ -54,6 +55,8 @@ pub(crate) struct Settings {
     pub(crate) idle_millis: Option<i64>,
     /// How far the watermark of `$rowtime` is behind.
     pub(crate) delay_millis: Option<i64>,
+    /// `ottla.old-rows` is `keep`.
+    pub(crate) keeps_old_rows: bool,
     /// `table.dml-sync`.
     pub(crate) waits: bool,
     /// `execution.runtime-mode`. Only queries that end have the results of a batch.
@@ -71,6 +74,10 @@ impl Settings {
                 let modes =
                     [("dead-letter", OnError::DeadLetter), ("skip", OnError::Skip), ("fail", OnError::Fail)];
                 self.on_error = given.map_or(Ok(OnError::DeadLetter), |given| given.choose(&modes))?;
+            }
+            (OLD_ROWS, _) => {
+                self.keeps_old_rows =
+                    given.map_or(Ok(false), |given| given.choose(&[("replace", false), ("keep", true)]))?
             }
             (JOB_NAME, _) => self.job_name = given.map(|given| given.value.clone()),
             ("table.exec.state.ttl", _) => self.ttl_millis = millis()?.filter(|ttl| *ttl > 0),
@@ -98,6 +105,7 @@ impl Settings {
             _ => {
                 let known = [
                     "ottla.on-error",
+                    OLD_ROWS,
                     "pipeline.name",
                     "table.exec.state.ttl",
                     "table.dml-sync",

@@ -189,7 +189,7 @@ pub struct Table {
     /// The options of a connector that is not a topic.
     pub options: BTreeMap<String, String>,
     /// Whether it declares a `WATERMARK`.
-    pub(crate) has_watermark: bool,
+    pub has_watermark: bool,
     /// Whether its watermark advances with the wall clock while it is idle.
     pub advances_when_idle: bool,
     /// Its idle timeout, if that is set. Zero means never.
@@ -256,6 +256,13 @@ impl Table {
         }
     }
 
+    /// The same table with other columns. It has no metadata of change events.
+    #[must_use]
+    pub fn with_columns(&self, columns: Vec<Field>) -> Self {
+        let Self { schema, field_count, .. } = Self::new(&self.name, columns, false);
+        Self { schema, field_count, ..self.clone() }
+    }
+
     /// The number of its columns that are not hidden.
     #[must_use]
     pub fn field_count(&self) -> usize {
@@ -284,6 +291,12 @@ impl Table {
     #[must_use]
     pub fn declaration(&self) -> String {
         self.declaration_with("")
+    }
+
+    /// The same, as the definition of a job has it.
+    #[must_use]
+    pub fn pinned(&self) -> String {
+        self.declaration_with(&self.start.options())
     }
 
     /// The same, with more options.

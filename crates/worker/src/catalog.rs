@@ -8,11 +8,13 @@ use crate::replicated;
 use crate::source::{Extent, File, Reader, Record, Topic, start_offsets};
 use crate::stop::Stop;
 use jobs::protocol::Request;
-use sql::{Catalog, Error, Format, Hidden, Result, Table};
+use sql::{Catalog, Error, Format, Hidden, Result, Source, Table};
 use std::collections::BTreeMap;
 
 /// The records from which columns are inferred.
 const SAMPLE: usize = 1_000;
+/// Those against which the names of declared columns are checked.
+const SPELLING_SAMPLE: usize = 100;
 
 pub(crate) struct Tables<'a> {
     files: &'a BTreeMap<String, String>,
@@ -53,6 +55,39 @@ impl<'a> Tables<'a> {
         Ok(Box::new(topic))
     }
 
+    /// Fails if a query needs a declared column that the records spell in another case, because it would always be NULL.
+    pub(crate) fn check_spelling(&self, Source { table, schema, .. }: &Source) -> Result<()> {
+        let Some(table) = table.as_ref().filter(|table| {
+            let names_fields = [Format::Json, Format::JsonSchema, Format::Avro, Format::Protobuf];
+            table.is_declared
+                && table.connector.is_topic()
+                && names_fields.contains(&table.value.format)
+                && table.value.option("schema").is_none()
+        }) else {
+            return Ok(());
+        };
+        // The query or the job reports why a table cannot be read.
+        let Ok(records) = self.latest(table) else { return Ok(()) };
+        let (found, declared) = (infer::columns(&records, None, &self.schemas).into(), table.fields().into());
+        let mut needed = table.fields().iter().filter(|field| schema.index_of(field.name()).is_ok());
+        needed.find_map(|field| infer::other_case(field, [&declared, &found])).map_or(Ok(()), |[own, other]| {
+            Err(Error::new(format!(
+                "`{}` declares `{own}`, and its records have `{other}`: names are case-sensitive, so declare that",
+                table.name
+            )))
+        })
+    }
+
+    fn latest(&self, table: &Table) -> Result<Vec<Record>, Stop> {
+        let extent = Extent { last: Some(SPELLING_SAMPLE), ..Extent::default() };
+        let records = match self.cluster {
+            Some(cluster) => Topic::open(cluster, &table.topic, extent)?
+                .map_or(Ok(Vec::new()), |mut topic| topic.take(usize::MAX))?,
+            None => self.open(table)?.take(SPELLING_SAMPLE)?,
+        };
+        self.schemas.fetch(records.iter().map(Payload::value)).map(|()| records)
+    }
+
     fn sample(&self, name: &str) -> Result<Option<Vec<Record>>, Stop> {
         let Some(cluster) = self.cluster else {
             return self.files.get(name).map(|file| File::sample(file, SAMPLE)).transpose();
@@ -61,15 +96,16 @@ impl<'a> Tables<'a> {
     }
 }
 
-/// A topic is sampled at both ends, because its fields may have changed.
+/// A topic is sampled at both ends, because its fields may have changed. The order of fetches does not matter.
 pub(crate) fn sample(cluster: &Cluster, name: &str) -> Result<Option<Vec<Record>>, Stop> {
     let (mut sample, half) = (Vec::new(), Some(SAMPLE / 2));
     for (first, last) in [(half, None), (None, half)] {
         let Some(mut topic) = Topic::open(cluster, name, Extent { first, last, catches_up: false })? else {
             return Ok(None);
         };
-        sample.extend(topic.take(SAMPLE / 2)?);
+        sample.extend(topic.take(usize::MAX)?);
     }
+    sample.sort_by_key(|record| (record.partition, record.offset));
     Ok(Some(sample))
 }
 

@@ -22,12 +22,14 @@ mod parent;
 mod pipeline;
 mod query;
 mod record;
+mod replacement;
 mod replicated;
 mod replication;
 mod script;
 mod source;
 mod stop;
 mod upsert;
+mod widening;
 
 use cluster::Cluster;
 use features as _;

@@ -4,7 +4,7 @@ use crate::cluster::Cluster;
 use crate::format::Encoder;
 use crate::goal::Goal;
 use crate::parent::Parent;
-use crate::source::{Extent, Reader as _, Topic};
+use crate::replacement::{self, Replacement};
 use crate::stop::Stop;
 use crate::{clock, connector, output, replication};
 use client::{NewTopic, OffsetSpec};
@@ -18,7 +18,7 @@ const POLL: Duration = Duration::from_millis(50);
 /// How long a statement waits for its job to run, unless it waits for the input too.
 const START_TIMEOUT: Duration = Duration::from_secs(10);
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(20);
-const FINALIZE: &str = "run `ottla cluster upgrade --finalize`";
+pub(crate) const FINALIZE: &str = "run `ottla cluster upgrade --finalize`";
 
 pub(crate) struct Manager<'a> {
     pub(crate) cluster: &'a Cluster,
@@ -59,7 +59,7 @@ fn name_is_taken(job: &Job, jobs::Job { name, output, is_creator, .. }: &jobs::J
 }
 
 /// Without its revision and its definition.
-fn request(name: &str, job: &Job, secrets: &Secrets) -> Result<AlterSqlJobRequest> {
+pub(crate) fn request(name: &str, job: &Job, secrets: &Secrets) -> Result<AlterSqlJobRequest> {
     let (target, connector) = (&job.target, connector::of(&job.target));
     Encoder::of_keys(target).and(Encoder::of_values(target))?;
     Ok(AlterSqlJobRequest {
@@ -104,12 +104,6 @@ impl Manager<'_> {
         Ok(self.find(None)?.into_iter().map(row).collect())
     }
 
-    /// Whether the target of a job may have its rows.
-    pub(crate) fn has_results(&self, job: &jobs::Job) -> Result<bool, Stop> {
-        Ok(job.is_connector
-            || (self.cluster.find(&job.output)?.is_some() && self.cluster.has_records(&job.output)?))
-    }
-
     /// Deletes the job that has created a table. False if there is none.
     pub(crate) fn drop_table(&self, table: &str) -> Result<bool> {
         let declared = self.cluster.ask(jobs::outputs).map_err(Stop::from)?;
@@ -127,10 +121,16 @@ impl Manager<'_> {
 
     pub(crate) fn start(
         &self,
-        NewJob { name, mut definition, secrets, if_exists, .. }: NewJob,
+        NewJob { name, mut definition, secrets, if_exists, keeps_old_rows, .. }: NewJob,
     ) -> Result<()> {
         self.require_changes()?;
-        let (job, old) = (definition.plan(&secrets)?, self.find(Some(&name))?.pop());
+        let old = self.find(Some(&name))?.pop();
+        if let Some(before) =
+            old.as_ref().filter(|_| !self.rebuilds).map(|old| self::definition(&old.definition))
+        {
+            before.iter().for_each(|before| replacement::keep_columns(&mut definition, before));
+        }
+        let job = definition.plan(&secrets)?;
         self.choose_format(&job, &mut definition)?;
         let request = AlterSqlJobRequest {
             revision: old.as_ref().map_or(-1, |old| old.revision),
@@ -152,7 +152,13 @@ impl Manager<'_> {
                     || self.request.rebuild
                     || (!job.creates_target && !old.is_creator && *old.output == *request.output) =>
             {
-                self.prepare_replacement(&job, &mut definition, old)?
+                let replacement =
+                    Replacement { cluster: self.cluster, parent: self.parent, old, keeps_old_rows };
+                if self.rebuilds {
+                    replacement.rebuild(&job, &mut definition)?
+                } else {
+                    replacement.replace(&mut definition)?
+                }
             }
             Some(old) => return Err(name_is_taken(&job, old)),
         };
@@ -333,60 +339,6 @@ impl Manager<'_> {
         }
         definition.readers.clear();
         self.parent.warn_once(format!("the upgrade is not finalized, so the job ignores Avro's defaults and aliases, and fails on a node whose release lacks its SQL: {FINALIZE}"))
-    }
-
-    fn prepare_replacement(&self, job: &Job, new: &mut Definition, old: &jobs::Job) -> Result<&'static str> {
-        let before = definition(&old.definition)?;
-        new.generation = before.generation + u32::from(self.rebuilds);
-        if self.rebuilds {
-            if job.key != Key::None && job.target.connector.is_topic() {
-                self.check_rebuilt_target(&job.target.topic, &old.name)?;
-            }
-            let stays = match job.key {
-                Key::None => Some("what the job has written stays, so its results are written a second time"),
-                Key::OfRecord | Key::Columns(_) if !job.target.connector.is_topic() => {
-                    Some("rows that the new query lacks stay in the other system")
-                }
-                Key::OfRecord | Key::Columns(_) => None,
-            };
-            return stays
-                .map_or(Ok(()), |warning| self.parent.warn_once(warning.to_owned()))
-                .map(|()| "rebuilt");
-        }
-        // Stored rows have to be decoded as they were.
-        new.began_in_format_2 = before.began_in_format_2;
-        if new.topics == before.topics && job.inputs().any(sql::Table::is_updating) {
-            new.readers.clone_from(&before.readers);
-        }
-        let job = new.plan(&Secrets::new())?;
-        if *new != before && !before.plan(&Secrets::new()).is_ok_and(|before| job.continues(&before)) {
-            return Err(Error::new(format!(
-                "the state of the job {} does not fit the new query, which differs in its inputs or the types of their stored rows, its key, the rows that it deletes, the names of a connector's columns, or before its last stateful step: --rebuild recomputes it",
-                old.name
-            )));
-        }
-        Ok(if job.creates_target {
-            "replaced; it keeps its state and positions"
-        } else {
-            "replaced; it keeps its state and positions. For a second job with this target, SET 'pipeline.name'"
-        })
-    }
-
-    /// A rebuild reads the keys of its target, and deletes those that it does not write again.
-    fn check_rebuilt_target(&self, topic: &str, job: &str) -> Result<(), Stop> {
-        let is_other_writer =
-            |other: &jobs::Job| other.name != job && !other.is_connector && other.output == topic;
-        if let Some(other) = self.find(None)?.into_iter().find(is_other_writer) {
-            return Err(Stop::fail(format!(
-                "a rebuild would delete the rows that the job {} writes to {topic}: delete this job, and create it again",
-                other.name
-            )));
-        }
-        let last = Extent { last: Some(1), ..Extent::default() };
-        let read = Topic::open(self.cluster, topic, last)
-            .and_then(|found| found.map(|mut own| own.take(1)).transpose());
-        read.map(drop)
-            .map_err(|stop| Stop::fail(format!("a rebuild has to read {topic}: {}", Error::from(stop))))
     }
 
     /// Checks the topics of a job, and returns the one to create.

@@ -47,19 +47,17 @@ impl Parent {
     }
 
     pub(crate) fn send(&self, event: &Event) -> Result<()> {
-        self.out.borrow_mut().write_all(event.to_line().as_bytes()).map_err(broken)
+        self.send_lines(&event.to_line())
+    }
+
+    pub(crate) fn send_lines(&self, lines: &str) -> Result<()> {
+        self.out.borrow_mut().write_all(lines.as_bytes()).map_err(broken)
     }
 
     /// Sends a warning, unless this script has had it.
     pub(crate) fn warn_once(&self, text: String) -> Result<()> {
         let is_new = self.warnings.borrow_mut().insert(text.clone());
         if is_new { self.send(&Event::Warning(text)) } else { Ok(()) }
-    }
-
-    /// `values` is a JSON array.
-    pub(crate) fn send_row(&self, is_insert: bool, values: &str) -> Result<()> {
-        writeln!(self.out.borrow_mut(), r#"{{"{}":{values}}}"#, if is_insert { "insert" } else { "delete" })
-            .map_err(broken)
     }
 
     pub(crate) fn flush(&self) -> Result<()> {
@@ -77,6 +75,13 @@ impl Parent {
         io::stdin().read_line(&mut line).map_err(broken)?;
         serde_json::from_str(&line).map_err(broken)
     }
+}
+
+/// The line of a row, whose values are written as a JSON array.
+pub(crate) fn row_line(is_insert: bool, write_values: impl FnOnce(&mut String)) -> String {
+    let mut line = String::from(if is_insert { r#"{"insert":"# } else { r#"{"delete":"# });
+    write_values(&mut line);
+    line + "}\n"
 }
 
 fn broken(error: impl std::fmt::Display) -> Error {

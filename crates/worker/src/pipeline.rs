@@ -1,13 +1,14 @@
 //! Passes records through a dataflow: resolves updates, decodes, and finds the records that fail. Queries and jobs share it.
 
 use crate::clock;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Offsets};
 use crate::connector::Stored;
 use crate::format::Schemas;
 use crate::inputs::{Input, Storage};
-use crate::source::{HoldCause, Progress, Record, Streams};
+use crate::source::{HoldCause, Progress, Record, Streams, stable_ends};
 use crate::stop::Stop;
 use crate::upsert::{Applied, NO_MATCH, Retention, stand_in};
+use crate::widening::Widener;
 use arrow::array::Int8Array;
 use dataflow::{Changes, Dataflow, END, Lane, Output, START, State, Times, Watermarks};
 use sql::{Error, Reading, Result, Source, Table};
@@ -79,6 +80,10 @@ pub(crate) struct Pipeline<'a> {
     pub(crate) has_loaded: bool,
     /// Whether a rejected update leaves the previous version of its row in the result.
     pub(crate) keeps_rows: bool,
+    /// Without one, inferred columns stay as they are.
+    pub(crate) widener: Option<Widener<'a>>,
+    /// The ends of the initial backlog in the topics without a declared watermark, until it is read.
+    backlog: BTreeMap<String, Offsets>,
 }
 
 impl Rejected<'_> {
@@ -120,6 +125,8 @@ impl<'a> Pipeline<'a> {
             observed_at: clock::now(),
             has_loaded: false,
             keeps_rows: false,
+            widener: None,
+            backlog: BTreeMap::new(),
         })
     }
 
@@ -127,14 +134,24 @@ impl<'a> Pipeline<'a> {
         self.inputs.iter().map(|input| &input.table).collect()
     }
 
-    /// Begins to follow its topics, at `progress` or where their options say.
+    /// Begins to follow its topics, at `progress` or where their options say. The user has not chosen the delay of a default
+    /// watermark, so that begins only after the records that exist already.
     pub(crate) fn open_streams<'c>(
-        &self,
+        &mut self,
         cluster: &'c Cluster,
         progress: BTreeMap<String, Progress>,
     ) -> Result<Streams<'c>, Stop> {
         let mut streams = Streams::open(cluster, &self.tables(), progress)?;
         self.watermarked().for_each(|topic| streams.watch_writes(topic));
+        for Input { table, has_watermark, .. } in &self.inputs {
+            if *has_watermark
+                && !table.has_watermark
+                && table.connector.is_topic()
+                && self.watermarks.current() == START
+            {
+                self.backlog.insert(table.topic.clone(), stable_ends(cluster, &table.topic)?);
+            }
+        }
         Ok(streams)
     }
 
@@ -176,7 +193,7 @@ impl<'a> Pipeline<'a> {
         index: usize,
         (changes, name): (&[Record], &str),
         receiver: &mut dyn Receiver,
-    ) -> Result<()> {
+    ) -> Result<(), Stop> {
         self.push_decoded((index, None), (changes, name), None, receiver)
     }
 
@@ -187,7 +204,7 @@ impl<'a> Pipeline<'a> {
         (changes, name): (&[Record], &str),
         decoded: Option<Changes>,
         receiver: &mut dyn Receiver,
-    ) -> Result<()> {
+    ) -> Result<(), Stop> {
         let (rows, mut start) = (self.dataflow.batch_rows(self.inputs[index].node), 0);
         while start < changes.len() {
             let end = self.boundary(changes, start + rows);
@@ -212,7 +229,7 @@ impl<'a> Pipeline<'a> {
         [old, new]: [&Record; 2],
         name: &str,
         receiver: &mut dyn Receiver,
-    ) -> Result<()> {
+    ) -> Result<(), Stop> {
         let old = stand_in::take(index, old, &mut self.dataflow.state)?.unwrap_or_else(|| old.clone());
         let Input { decoder, node, .. } = &self.inputs[index];
         decoder.fetch([&old].into_iter(), self.schemas)?;
@@ -232,7 +249,7 @@ impl<'a> Pipeline<'a> {
         batch @ (records, name): (&[Record], &str),
         decoded: Option<Changes>,
         receiver: &mut dyn Receiver,
-    ) -> Result<()> {
+    ) -> Result<(), Stop> {
         let (input, lane) = (&self.inputs[index], partition.map(|partition| (index, partition)));
         if self.dataflow.is_satisfied(input.node) {
             return Ok(());
@@ -249,6 +266,9 @@ impl<'a> Pipeline<'a> {
             limit: self.watermarks.limit(),
         };
         let decoded = decoded.map_or_else(|| input.decoder.changes(records, self.schemas), Ok);
+        if let Some(widener) = &mut self.widener {
+            widener.check(input, (records, decoded.is_ok()), self.schemas)?;
+        }
         let reason = if decoded.is_err() { Reason::of_undecodable(&input.table) } else { Reason::Invalid };
         let misfits =
             !input.table.is_declared && decoded.as_ref().is_err_and(|error| error.message.starts_with('`'));
@@ -283,11 +303,8 @@ impl<'a> Pipeline<'a> {
                     }
                     (true, false) => "",
                 };
-                receiver.reject(Rejected {
-                    subject: Subject::Record(record, name),
-                    cause: format!("{error}{remedy}"),
-                    reason,
-                })
+                let cause = format!("{error}{remedy}");
+                Ok(receiver.reject(Rejected { subject: Subject::Record(record, name), cause, reason })?)
             }
             (Err(_), _) => match records.split_at(self.boundary(records, records.len() / 2)) {
                 ([old, new], []) => self.update(source, [old, new], name, receiver),
@@ -311,8 +328,9 @@ impl<'a> Pipeline<'a> {
             let input = self.inputs.iter().find(|input| input.table.topic == name)?;
             Some(Stored(&input.upserts.as_ref()?.by_record, &self.dataflow.state))
         };
+        self.backlog.retain(|topic, ends| !streams.progress[topic].has_reached(ends));
         let (batches, mut count) = (streams.poll(wait, stored)?, 0);
-        self.watermarks.set_held(self.hold(streams).is_some());
+        self.watermarks.set_held(self.hold(streams).is_some() || !self.backlog.is_empty());
         for batch in &batches {
             let mut shared = None;
             for index in 0..self.inputs.len() {
@@ -445,6 +463,11 @@ impl<'a> Pipeline<'a> {
         Ok(self.dataflow.flush(watermark, self.closed_bytes_max, &mut |output| {
             Ok(forward(output, (&[], ""), receiver)?)
         })?)
+    }
+
+    /// See [`Dataflow::restate`].
+    pub(crate) fn restate(&mut self, from: &[u8], receiver: &mut dyn Receiver) -> Result<Option<Vec<u8>>> {
+        Ok(self.dataflow.restate(from, &mut |output| Ok(forward(output, (&[], ""), receiver)?))?)
     }
 }
 

@@ -5,23 +5,29 @@ use crate::chain::Chain;
 use crate::cluster::Cluster;
 use crate::format::{Style, Values, enclose};
 use crate::inputs::{Input, Storage};
-use crate::parent::Parent;
+use crate::parent::{Parent, row_line};
 use crate::pipeline::{Pipeline, Reason, Receiver, Rejected};
 use crate::source::{Reader, Record, Streams};
 use crate::stop::Stop;
 use crate::upsert::Retention;
+use crate::widening::Widener;
 use crate::{clock, lookup};
-use dataflow::{Changes, END, START};
+use arrow::datatypes::Field;
+use dataflow::{Changes, Dataflow, END, START};
 use jobs::Upstream;
 use jobs::protocol::{Column, Event};
-use sql::{Error, Mode, OnError, Query, Reading, Result, types};
+use sql::{Error, Mode, OnError, Query, Reading, Result, Session, Source, Table, types};
 use std::collections::BTreeMap;
+use std::mem::take;
 use std::time::Duration;
 
 /// How often a query that follows its input emits its aggregates.
 const FLUSH_INTERVAL: Duration = Duration::from_millis(100);
 const SURVEY_INTERVAL: Duration = Duration::from_millis(500);
 const POLL: Duration = Duration::from_millis(50);
+
+/// How much of its result a query holds back, so that it can begin again with wider columns.
+const HELD_BYTES_MAX: usize = 16 << 20;
 
 struct Output<'a> {
     parent: &'a Parent,
@@ -31,17 +37,61 @@ struct Output<'a> {
     skipped: u64,
     /// Whether it has changed since the parent was told that it is current.
     has_changed: bool,
+    /// The lines for the parent, while they are held back.
+    held: Option<String>,
 }
 
-/// Returns the number of rows in the result.
+/// Returns the number of rows in the result. A query that ends begins again if a record needs wider inferred columns.
 pub(crate) fn run(
-    query: Query,
+    mut query: Query,
+    session: &Session,
     tables: &Tables<'_>,
     parent: &Parent,
     mode: Mode,
-    on_error: OnError,
 ) -> Result<u64> {
-    let Query { mut dataflow, sources, schema, is_updating, .. } = query;
+    let is_defined =
+        |source: &&Source| source.table.as_ref().is_some_and(|table| session.defines(&table.name));
+    query.sources.iter().filter(is_defined).try_for_each(|source| tables.check_spelling(source))?;
+    let inferred =
+        query.sources.iter().filter_map(|source| source.table.as_ref()).filter(|table| !table.is_declared);
+    let sampled: BTreeMap<_, _> = inferred.map(|table| (table.name.clone(), table.field_count())).collect();
+    let may_widen = mode != Mode::Follow && !sampled.is_empty();
+    loop {
+        let (parts, mut next) = ((take(&mut query.dataflow), take(&mut query.sources)), None);
+        let propose = |table: &Table, wider: Table| {
+            // The order in which partitions are read must not decide that of the columns.
+            let mut columns = Vec::from_iter(wider.fields().iter().map(|field| Field::clone(field)));
+            columns[sampled[&table.name]..].sort_by(|a, b| a.name().cmp(b.name()));
+            let Ok(new) = session.plan_again(&query, table.with_columns(columns), tables, mode) else {
+                return Ok(());
+            };
+            if new.computes_with_more_text(&query)? {
+                return Ok(());
+            }
+            next = Some(new);
+            Err(Stop::fail(format!(
+                "the rows so far have narrower columns than a later record needs: put this before the query, and run it again: {};",
+                wider.declaration()
+            )))
+        };
+        let (on_error, held) = (session.on_error(), may_widen.then(String::new));
+        let mut output = Output { parent, on_error, rows: 0, skipped: 0, has_changed: true, held };
+        let widener = may_widen.then(|| Widener::new(Box::new(propose)));
+        let outcome = attempt(parts, &query, (tables, mode), widener, &mut output);
+        match next.filter(|_| output.held.is_some()) {
+            Some(wider) => query = wider,
+            None => return output.release().and(outcome).map(|()| output.rows),
+        }
+    }
+}
+
+fn attempt<'a>(
+    (mut dataflow, sources): (Dataflow, Vec<Source>),
+    Query { schema, is_updating, .. }: &Query,
+    (tables, mode): (&'a Tables<'_>, Mode),
+    widener: Option<Widener<'a>>,
+    output: &mut Output<'_>,
+) -> Result<()> {
     let mut inputs = sources.iter().filter_map(|source| source.table.as_ref());
     if let Some(table) = inputs.find(|table| tables.cluster.is_some() && !table.connector.is_topic()) {
         return Err(Error::new(format!(
@@ -50,10 +100,10 @@ pub(crate) fn run(
             table.name
         )));
     }
-    dataflow.tolerates_errors = on_error == OnError::Skip;
+    dataflow.tolerates_errors = output.on_error == OnError::Skip;
     let storage = if tables.cluster.is_some() { Storage::Topics } else { Storage::Files };
     let mut pipeline = Pipeline::new(dataflow, sources, &tables.schemas, storage, START)?;
-    let mut output = Output { parent, on_error, rows: 0, skipped: 0, has_changed: true };
+    pipeline.widener = widener;
     let streams = tables
         .cluster
         .filter(|_| mode == Mode::Follow)
@@ -64,24 +114,25 @@ pub(crate) fn run(
         .iter()
         .filter(|_| streams.is_none())
         .map(|input| {
-            lookup::open(input, tables.cluster, parent)?.map_or_else(|| tables.open(&input.table), Ok)
+            lookup::open(input, tables.cluster, output.parent)?.map_or_else(|| tables.open(&input.table), Ok)
         })
         .collect::<Result<Vec<_>, Stop>>()?;
     let columns = schema
         .fields()
         .iter()
         .map(|field| Column { name: field.name().clone(), r#type: types::name(field.data_type()) });
-    parent.send(&Event::Result { columns: columns.collect(), updating: is_updating })?;
-    pipeline.push_single_rows(&mut output)?;
+    output.send(&Event::Result { columns: columns.collect(), updating: *is_updating })?;
+    pipeline.push_single_rows(output)?;
     match streams.zip(tables.cluster) {
-        Some((streams, cluster)) => follow(&mut pipeline, streams, cluster, &mut output)?,
-        None => read(&mut pipeline, readers, &mut output)?,
+        Some((streams, cluster)) => follow(&mut pipeline, streams, cluster, output)?,
+        None => read(&mut pipeline, readers, output)?,
     }
+    output.release()?;
     output.flush(&mut pipeline, END)?;
     if output.skipped > 1 {
-        parent.send(&Event::Warning(format!("{} records were skipped in all", output.skipped)))?;
+        output.send(&Event::Warning(format!("{} records were skipped in all", output.skipped)))?;
     }
-    Ok(output.rows)
+    Ok(())
 }
 
 /// Reads each table to its end, those for lookups first. Of a table with updates only the final rows count.
@@ -173,6 +224,20 @@ fn writers(pipeline: &Pipeline<'_>, cluster: &Cluster) -> Option<Upstream> {
 }
 
 impl Output<'_> {
+    fn send(&mut self, event: &Event) -> Result<()> {
+        self.send_lines(&event.to_line())
+    }
+
+    fn send_lines(&mut self, lines: &str) -> Result<()> {
+        let Some(held) = &mut self.held else { return self.parent.send_lines(lines) };
+        held.push_str(lines);
+        if held.len() > HELD_BYTES_MAX { self.release() } else { Ok(()) }
+    }
+
+    fn release(&mut self) -> Result<()> {
+        self.held.take().map_or(Ok(()), |held| self.parent.send_lines(&held))
+    }
+
     fn flush(&mut self, pipeline: &mut Pipeline<'_>, watermark: i64) -> Result<()> {
         pipeline
             .inputs
@@ -181,7 +246,7 @@ impl Output<'_> {
             .filter_map(|(_, warning)| Some(warning?.to_string()))
             .try_for_each(|one| self.parent.warn_once(one))?;
         while !pipeline.flush(watermark, self)? {}
-        if std::mem::take(&mut self.has_changed) {
+        if take(&mut self.has_changed) {
             self.parent.send(&Event::Current {})?;
         }
         self.parent.flush()
@@ -197,9 +262,9 @@ impl Receiver for Output<'_> {
             .map(|column| Values::new(column, Style::Sql))
             .collect::<Result<Vec<_>>>()?;
         for (row, sign) in changes.signs.values().iter().enumerate() {
-            let mut line = String::new();
-            enclose(['[', ']'], columns.iter(), &mut line, |column, out| column.write(row, out));
-            self.parent.send_row(*sign > 0, &line)?;
+            self.send_lines(&row_line(*sign > 0, |line| {
+                enclose(['[', ']'], columns.iter(), line, |column, out| column.write(row, out));
+            }))?;
             self.rows = self.rows.saturating_add_signed((*sign).into());
         }
         self.has_changed = true;
@@ -223,11 +288,7 @@ impl Receiver for Output<'_> {
         }
         self.skipped += 1;
         if self.skipped == 10u64.pow(self.skipped.ilog10()) {
-            self.parent.send(&Event::Warning(format!(
-                "skipped record {}: {}",
-                self.skipped,
-                rejected.describe()
-            )))?;
+            self.send(&Event::Warning(format!("skipped record {}: {}", self.skipped, rejected.describe())))?;
             self.has_changed = true;
         }
         Ok(())

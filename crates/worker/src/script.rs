@@ -4,8 +4,8 @@ use crate::catalog::Tables;
 use crate::cluster::Cluster;
 use crate::manage::{Manager, definition};
 use crate::names::Names;
-use crate::parent::Parent;
-use crate::{clock, query};
+use crate::parent::{Parent, row_line};
+use crate::{clock, query, replacement};
 use jobs::protocol::{Column, Event, Request};
 use sql::{
     Connector, Definition, Error, Job, Key, Mode, NewJob, Outcome, Outline, Replication, Result, Session,
@@ -48,10 +48,10 @@ pub(crate) fn run(request: &Request, cluster: Option<&Cluster>, parent: &Parent)
     let (mut set, mut started) = (None::<Vec<NewJob>>, Started::default());
     // This precedes the rebuilds, which write to the targets.
     for job in names.beside_edits().into_iter().filter(|_| request.rebuild) {
-        started.spared.extend(manager(false)?.has_results(job)?.then(|| job.clone()));
+        started.spared.extend(replacement::has_results(manager(false)?.cluster, job)?.then(|| job.clone()));
     }
     let mut start = |jobs: Vec<NewJob>| {
-        jobs.into_iter().try_for_each(|job| start(manager(job.waits)?, job, &mut started))
+        jobs.into_iter().try_for_each(|job| start(manager(job.waits)?, job, &tables, &mut started))
     };
     for (position, statement) in statements.into_iter().enumerate() {
         let mode = if request.follow { Mode::Follow } else { Mode::Snapshot { now: clock::now_millis() } };
@@ -60,7 +60,7 @@ pub(crate) fn run(request: &Request, cluster: Option<&Cluster>, parent: &Parent)
         let rows = match outcome? {
             Outcome::Defined => None,
             Outcome::Listing { columns, rows } => Some(list(parent, columns, &rows)?),
-            Outcome::Query(query) => Some(query::run(query, &tables, parent, mode, session.on_error())?),
+            Outcome::Query(query) => Some(query::run(query, &session, &tables, parent, mode)?),
             Outcome::Job(job) => {
                 let job = NewJob { name: names.of(position).cloned().unwrap_or(job.name), ..job };
                 match &mut set {
@@ -120,7 +120,7 @@ fn earlier(request: &Request) -> Result<Vec<Statement>> {
     Ok(all)
 }
 
-fn start(mut manager: Manager<'_>, job: NewJob, started: &mut Started) -> Result<()> {
+fn start(mut manager: Manager<'_>, job: NewJob, tables: &Tables<'_>, started: &mut Started) -> Result<()> {
     if let Some(options) = Replication::of(&job.definition, &job.secrets)? {
         started.has_jobs = true;
         return manager.replicate(job, &options);
@@ -129,6 +129,7 @@ fn start(mut manager: Manager<'_>, job: NewJob, started: &mut Started) -> Result
     if planned.inputs().next().is_none() {
         return manager.insert(planned);
     }
+    planned.query.sources.iter().try_for_each(|source| tables.check_spelling(source))?;
     started.has_jobs = true;
     if planned.target.connector == Connector::Jdbc && std::mem::take(&mut manager.waits) {
         started.awaited.push(job.name.clone());
@@ -156,6 +157,8 @@ fn would_repeat(planned: &Job, new: &Definition, old: &jobs::Job) -> bool {
 fn list(parent: &Parent, columns: &[&str], rows: &[Vec<String>]) -> Result<u64> {
     let columns = columns.iter().map(|name| Column { name: (*name).to_owned(), r#type: "STRING".to_owned() });
     parent.send(&Event::Result { columns: columns.collect(), updating: false })?;
-    rows.iter().try_for_each(|row| parent.send_row(true, &serde_json::json!(row).to_string()))?;
+    for row in rows {
+        parent.send_lines(&row_line(true, |line| line.push_str(&serde_json::json!(row).to_string())))?;
+    }
     Ok(rows.len() as u64)
 }

@@ -43,44 +43,79 @@ fn columns_are_inferred_from_all_sampled_records() {
 }
 
 #[test]
-fn a_field_that_the_sample_lacks_is_reported_only_if_the_query_would_get_it() {
+fn a_query_gets_the_fields_that_the_sample_lacks() {
     let file = "{\"a\":1,\"r\":{\"f\":1,\"s\":{\"x\":1}},\"l\":[{\"i\":1}]}\n".repeat(1_200)
-        + r#"{"a":1,"r":{"f":1,"g":2,"s":{"x":1,"y":2}},"l":[{"i":1,"j":2}],"b":3}"#;
+        + r#"{"a":2,"r":{"f":1,"g":2,"s":{"x":1,"y":2}},"l":[{"i":1,"j":2}],"c":4,"b":3}"#;
     let cases = [
-        ("SELECT a, r.f, r.s.x, l[1].i FROM t WHERE r IS NOT NULL", None),
-        ("SELECT SUM(a), MAX(r.f), MAX(i) FROM t CROSS JOIN UNNEST(l) AS u (i)", None),
-        ("SELECT q.r.f FROM (SELECT r FROM t) AS q", None),
-        ("SELECT * FROM (SELECT a, r.f, l[1].i AS i FROM t)", None),
-        ("SELECT r.s FROM t", Some("y")),
-        ("SELECT l[1] FROM t", Some("j")),
-        ("SELECT CAST(r.s AS STRING) FROM t", Some("y")),
-        ("SELECT COUNT(*) FROM t GROUP BY r.s", Some("y")),
-        ("SELECT a, r.f, l[1].i FROM (SELECT DISTINCT * FROM t)", Some("j")),
+        ("SELECT a, r.f, r.s.x, l[1].i FROM t WHERE a = 2", "[2,1,1,1]"),
+        ("SELECT r.s FROM t WHERE a = 2", r#"[{"x":1,"y":2}]"#),
+        ("SELECT l[1] FROM t WHERE a = 2", r#"[{"i":1,"j":2}]"#),
+        ("SELECT CAST(r.s AS STRING) FROM t WHERE a = 2", r#"["(1, 2)"]"#),
+        ("SELECT COUNT(*) FROM t GROUP BY r.s", "[1200] [1]"),
+        ("SELECT * FROM t WHERE a = 2", r#"[2,{"f":1,"s":{"x":1,"y":2},"g":2},[{"i":1,"j":2}],3,4]"#),
     ];
-    for (sql, field) in cases {
-        let events = run(&file, sql);
-        assert!(of_kind(&events, "error").is_empty(), "{sql}: {events:?}");
-        let warnings = of_kind(&events, "warning").join(" ");
-        assert_eq!(warnings.split("such as `").nth(1).map(|rest| &rest[..1]), field, "{sql}");
+    for (sql, expected) in cases {
+        assert_eq!(rows(&file, sql), expected, "{sql}");
+        assert_eq!(of_kind(&run(&file, sql), "warning"), [""; 0], "{sql}");
     }
 }
 
 #[test]
-fn what_a_sample_has_missed_is_reported() {
-    let file = "{\"a\":1,\"r\":{\"f\":1},\"m\":1}\n{\"m\":\"-\"}\n".repeat(600)
-        + r#"{"a":1.5,"r":{"g":2},"late":3}"#;
-    let warnings = |sql| of_kind(&run(&file, sql), "warning").join(" ");
-    assert!(warnings("SELECT r FROM t GROUP BY r").contains("fields that its sample lacks, such as `g`"));
-    assert!(warnings("SET 'ottla.on-error' = 'skip'; SELECT * FROM t").contains("such as `late`"));
-    assert!(warnings("SELECT MAX(m) FROM t").contains("`m` has numbers, but its inferred type is STRING"));
-    assert_eq!(
-        warnings("SELECT COUNT(*) FROM t; CREATE TABLE t (r ROW<f INT>, m STRING); SELECT * FROM t"),
-        ""
-    );
-    for sql in ["SELECT SUM(a) FROM t", "SELECT late FROM t"] {
+fn a_type_widens_unless_the_query_would_compute_with_text() {
+    let file = "{\"a\":1,\"id\":1,\"m\":1}\n{\"m\":\"-\"}\n".repeat(600) + r#"{"a":1.5,"id":"x","late":3}"#;
+    assert_eq!(rows(&file, "SELECT SUM(a), MAX(a / 2) FROM t"), "[601.5,0.75]");
+    assert_eq!(rows(&file, "SELECT id, COUNT(*) FROM t GROUP BY id"), r#"["1",600] [null,600] ["x",1]"#);
+    for sql in [
+        "SELECT SUM(id) FROM t",
+        "SELECT MAX(id) FROM t",
+        "SELECT a FROM t WHERE id > 0",
+        "SELECT late FROM t",
+    ] {
         assert!(error(&file, sql).contains("inferred from a sample"), "{sql}");
     }
+    let warnings = |sql| of_kind(&run(&file, sql), "warning").join(" ");
+    assert!(warnings("SELECT MAX(m) FROM t").contains("`m` has numbers, but its inferred type is STRING"));
+    assert_eq!(warnings("SELECT COUNT(*) FROM t; CREATE TABLE t (m STRING); SELECT * FROM t"), "");
     assert!(error("{\n  \"a\": 1\n}\n", "SELECT COUNT(*) FROM t").contains("line 1: invalid JSON"));
+}
+
+#[test]
+fn a_query_that_has_sent_rows_fails_with_the_wider_declaration() {
+    let file = format!("{{\"a\":\"{}\"}}\n", "x".repeat(4_000)).repeat(5_000) + r#"{"b":1}"#;
+    let message = error(&file, "SELECT * FROM t");
+    let (_, declaration) = message.split_once("run it again: ").unwrap();
+    assert_eq!(rows(&file, &format!("{declaration} SELECT * FROM t WHERE a IS NULL")), "[null,1]");
+}
+
+#[test]
+fn canal_may_drop_another_table() {
+    let sql = "CREATE TABLE t (id INT) WITH ('format' = 'canal-json'); SELECT * FROM t";
+    let events = |dropped| {
+        format!(
+            "{{\"type\":\"INSERT\",\"table\":\"t\",\"data\":[{{\"id\":1}}]}}\n{{\"type\":\"ERASE\",\"table\":\"{dropped}\"}}"
+        )
+    };
+    assert_eq!(rows(events("other"), sql), "[1]");
+    assert!(error(&events("t"), sql).contains("was dropped"));
+}
+
+#[test]
+fn the_schema_of_a_change_event_explains_its_time_of_day() {
+    for (name, ticks) in
+        [("Time", 45_296_000_i64), ("MicroTime", 45_296_000_001), ("NanoTime", 45_296_000_000_001)]
+    {
+        let event = serde_json::json!({
+            "schema": {"fields": [{"field": "after", "fields": [{"field": "at", "name": format!("io.debezium.time.{name}")}]}]},
+            "payload": {"op": "c", "after": {"at": ticks}},
+        });
+        let sql = "CREATE TABLE t (`at` TIME) WITH ('format' = 'debezium-json'); SELECT `at` = TIME '12:34:56' FROM t";
+        assert_eq!(rows(event.to_string(), sql), "[true]", "{name}");
+    }
+}
+
+#[test]
+fn the_statement_of_a_job_prints_its_result() {
+    assert_eq!(rows(T, "CREATE TABLE u AS SELECT a + 1 AS b FROM t; SELECT SUM(b) FROM u"), "[2] [1] [3]");
 }
 
 #[test]
@@ -91,7 +126,7 @@ fn numbers_after_the_sample_do_not_change_silently() {
         let events = run(&file, &format!("SELECT MAX({expression}) FROM t"));
         assert!(of_kind(&events, "warning")[0].contains(&format!("`{field}` has numbers")), "{events:?}");
     }
-    assert!(error(&file, "SELECT MIN(big) FROM t").contains("1.5 is not a valid DECIMAL(38, 0)"));
+    assert_eq!(rows(&file, "SELECT MIN(big) FROM t"), "[1.5]");
     assert_eq!(rows(&file, "CREATE TABLE t (big DECIMAL(38, 0)); SELECT MIN(big) FROM t"), "[2]");
 }
 
@@ -108,8 +143,7 @@ fn a_file_gives_the_same_rows_however_it_is_saved() {
 fn a_bad_record_fails_the_query_with_its_line_or_is_skipped_and_counted() {
     let good: String = (1..=5_000).map(|a| format!("{{\"a\":{a}}}\n")).collect();
     let cases = [
-        (r#"{"a":1.5}"#, "`a`: 1.5 is not a valid BIGINT"),
-        (r#"{"a":9223372036854775808}"#, "is not a valid BIGINT"),
+        (r#"{"a":true}"#, "`a`: true is not a valid BIGINT"),
         (r#"{"a":"#, "invalid JSON"),
         ("[1]", "[1] is not a valid JSON object"),
         (r#"{"a":0}"#, "division by zero"),

@@ -1,6 +1,7 @@
 //! The connectors `http` and `opensearch`, against a scripted server.
 
 use super::node::Node;
+use super::revisions::KEEP;
 use crate::harness::{OTTLA, eventually, free_address, run};
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
@@ -86,7 +87,9 @@ fn a_row_is_posted_with_the_same_key_until_it_is_accepted_or_rejected() {
     }
     node.shows("SELECT n FROM `dlq.sql.hook`", "2");
     node.becomes("hook", "running", "");
-    node.script(&format!("CREATE TABLE t (n BIGINT); {}", webhook(&url, "")), &["--rebuild"]);
+    let script = format!("CREATE TABLE t (n BIGINT); {}", webhook(&url, ""));
+    assert!(node.script(&script, &["--rebuild"]).1.contains("a rebuild is refused"));
+    node.script(&format!("{KEEP} {script}"), &["--rebuild"]);
     let rebuilt = server.next();
     assert_eq!(rebuilt.body, first.body);
     assert_ne!(header(&rebuilt.head, "idempotency-key"), header(&first.head, "idempotency-key"));

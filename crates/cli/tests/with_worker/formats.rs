@@ -65,7 +65,7 @@ fn csv_with_broken_quotes_is_a_bad_record() {
 }
 
 #[test]
-fn avro_is_resolved_and_a_job_reports_what_it_misses() {
+fn avro_is_resolved_and_a_job_follows_a_new_version() {
     let node = Node::new(&[]);
     let write = |fields: &str, record: &str| {
         std::fs::write(
@@ -85,9 +85,8 @@ fn avro_is_resolved_and_a_job_reports_what_it_misses() {
     let query = "SELECT SUM(amount) AS s, COUNT(*) AS n FROM p WHERE currency = 'EUR'";
     node.start(&format!("CREATE TABLE sums AS {query}"));
     assert_eq!([query, "SELECT * FROM sums"].map(|sql| node.query(sql)), ["15,2"; 2]);
-    node.warns("old", "schema-change", "the column `amt` has gone");
-    node.warns("old", "dropped-fields", "`amount`");
-    node.warns("weights", "schema-change", "`w` is DOUBLE, and its column is FLOAT");
+    node.shows("SELECT amt, currency FROM `old`", "10, 5,EUR");
+    node.shows("DESCRIBE weights", "w,DOUBLE");
     assert_eq!(node.job("sums")["warnings"], serde_json::json!([]));
     node.start("CREATE TABLE currencies AS SELECT currency FROM p");
     let (exit, _, said) =
@@ -269,14 +268,13 @@ fn a_nan_in_avro_leaves_the_other_values_of_its_batch() {
 }
 
 #[test]
-fn a_job_keeps_headers_and_reports_json_that_outgrows_its_sample() {
+fn a_job_keeps_headers_and_follows_json_that_outgrows_its_sample() {
     let node = Node::new(&[]);
     node.say("produce p -H traceparent=00-1", r#"{"price":10,"coupon":null}"#);
     node.start("CREATE TABLE copied AS SELECT * FROM p WHERE price > 0");
     assert_eq!(node.records("copied", "%h"), "traceparent=00-1");
     node.say("produce p", "{\"price\":9.99}\n{\"price\":1,\"coupon\":9,\"country\":\"DE\"}\n");
-    node.warns("copied", "dead-letters", "`price`: a value is not a valid BIGINT");
-    node.warns("copied", "dropped-fields", "`country`");
+    node.shows("SELECT price, country FROM copied", "10.0, 9.99, 1.0,DE");
     node.warns("copied", "schema-change", "`coupon` has numbers");
 }
 

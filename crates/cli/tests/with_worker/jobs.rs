@@ -1,6 +1,7 @@
 //! Jobs that write topics: their results, their life cycle, their errors and their permissions.
 
 use super::node::Node;
+use super::revisions::KEEP;
 use crate::harness::{eventually, run};
 
 const CLICKS: &str = "CREATE TABLE clicks (page STRING, n INT);";
@@ -39,7 +40,7 @@ fn a_job_is_paused_replaced_rebuilt_and_deleted() {
 
     assert!(node.start(&job("CREATE OR REPLACE", "SUM(n) * 10", "")).contains("keeps its state"));
     node.say("produce clicks", &clicks(&[("b", 1)]));
-    node.shows(totals, "a,4 b,80");
+    node.shows(totals, "a,40 b,80");
     let other = job("CREATE OR REPLACE", "MAX(n)", "WHERE page = 'b'");
     assert!(node.script(&other, &[]).1.contains("--rebuild recomputes it"));
     assert_eq!(node.script(&other, &["--rebuild", "--wait"]).0, 0);
@@ -93,7 +94,7 @@ fn a_bad_record_is_a_dead_letter_is_skipped_or_fails_the_job() {
         assert_eq!(node.say("topic list", "").contains(&format!("dlq.sql.{name}")), letters);
     }
     assert!(node.job("skipped")["sql"].as_str().unwrap().starts_with("SET 'ottla.on-error' = 'skip';"));
-    node.start(&job("kept", "(n + 1)"));
+    node.start(&format!("{KEEP} {}", job("kept", "(n + 1)")));
     node.say("redrive sql.kept", "");
     node.shows("SELECT * FROM kept", "a,4 c,2 b,8");
 }
@@ -231,7 +232,7 @@ fn a_script_does_not_replace_its_own_job_by_mistake() {
     let (exit, said) = node.script(edited, &[]);
     assert!(exit == 1 && said.contains("an edit of the job u or u-2"), "{said}");
     node.say("job delete u-2", "");
-    let said = node.start(edited);
+    let said = node.start(&format!("{KEEP} {edited}"));
     assert!(said.contains("job u replaced") && said.contains("pipeline.name"), "{said}");
 }
 
@@ -317,7 +318,9 @@ fn an_avro_schema_gains_columns_and_an_incompatible_one_fails_the_statement() {
     let node = Node::new(&[]);
     node.say("produce t", r#"{"n":1,"a":{"x":1},"b":{"y":"z"}}"#);
     let job = |columns| {
-        format!("CREATE OR REPLACE TABLE u WITH ('format' = 'avro-confluent') AS SELECT {columns} FROM t")
+        format!(
+            "{KEEP} CREATE OR REPLACE TABLE u WITH ('format' = 'avro-confluent') AS SELECT {columns} FROM t"
+        )
     };
     node.start(&job("n, b"));
     node.start(&job("n, a, b"));
@@ -352,7 +355,7 @@ fn a_deletion_that_fails_after_a_replacement_is_a_dead_letter() {
     node.say("produce t -K |", "a|{\"k\":1,\"n\":0}");
     let jobs = |value: &str| {
         let sums = format!("SELECT k, {} AS q FROM t GROUP BY k", value.replace('n', "MIN(n)"));
-        format!("CREATE TABLE t (k INT, n INT) WITH ('connector' = 'upsert-kafka');
+        format!("{KEEP} CREATE TABLE t (k INT, n INT) WITH ('connector' = 'upsert-kafka');
             CREATE OR REPLACE TABLE plain AS SELECT k, {value} AS q FROM t; CREATE OR REPLACE TABLE grouped AS {sums}")
     };
     node.start(&jobs("n"));

@@ -22,5 +22,6 @@ mod postgres_sources;
 mod recovery;
 mod rejections;
 mod releases;
+mod revisions;
 mod statements;
 mod topics;

@@ -2,6 +2,7 @@
 
 use super::connectors::{Request, Server, webhook};
 use super::node::Node;
+use super::revisions::KEEP;
 use crate::harness::{NodeProcess, OTTLA, eventually, free_address, run};
 use serde_json::{Value, json};
 use std::io::Write as _;
@@ -143,7 +144,7 @@ fn documents_go_to_daily_indexes_and_to_data_streams() {
     node.say("produce t", "{\"ts\":\"2026-01-31 23:59:59\"}\n{\"ts\":\"2026-02-01 00:00:00\"}");
     let start = |name: &str, options: &str, flags: &[&str]| {
         let script = format!(
-            "CREATE TABLE t (ts TIMESTAMP(3));
+            "{KEEP} CREATE TABLE t (ts TIMESTAMP(3));
              CREATE TABLE {name} (ts TIMESTAMP(3)) WITH ('connector' = 'opensearch', 'hosts' = '{url}', {options});
              INSERT INTO {name} SELECT ts FROM t"
         );

@@ -1,6 +1,7 @@
 //! The statements, options and settings around the queries of Flink scripts.
 
 use super::node::Node;
+use super::revisions::KEEP;
 
 const INPUT: &str = "CREATE TABLE t (n INT, at TIMESTAMP_LTZ(3) METADATA FROM 'timestamp', h MAP<STRING, BYTES> METADATA FROM 'headers')
     WITH ('connector' = 'kafka', 'topic' = 't', 'format' = 'json', 'sink.parallelism' = '4');";
@@ -103,7 +104,7 @@ fn a_rebuild_for_an_edited_statement_does_not_repeat_the_rows_of_the_others() {
     }
     let run = |second: &str, options: &[&str]| {
         let inserts = ["a", second].map(|topic| format!("INSERT INTO o SELECT n FROM {topic};")).concat();
-        node.script(&format!("CREATE TABLE o (n BIGINT); {inserts}"), options)
+        node.script(&format!("{KEEP} CREATE TABLE o (n BIGINT); {inserts}"), options)
     };
     assert_eq!(run("b", &["--wait"]).0, 0);
     assert!(run("c", &["--wait"]).1.contains("--rebuild recomputes it"));
@@ -141,7 +142,8 @@ fn set_of(statements: &str) -> String {
     format!("EXECUTE STATEMENT SET BEGIN {} END;", String::from_iter(statements.split(' ').map(statement)))
 }
 
-const TARGETS: &str = "CREATE TABLE t (n INT); CREATE TABLE o (n INT); CREATE TABLE q (n INT);";
+const TARGETS: &str =
+    "SET 'ottla.old-rows' = 'keep'; CREATE TABLE t (n INT); CREATE TABLE o (n INT); CREATE TABLE q (n INT);";
 
 /// Runs a script that has to be refused, with all jobs as they were.
 #[track_caller]

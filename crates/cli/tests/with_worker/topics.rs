@@ -156,7 +156,10 @@ fn an_upsert_table_includes_the_records_that_are_written_while_it_is_read() {
     node.say("topic create users --config cleanup.policy=compact", "");
     node.say("produce users -k a", r#"{"s":"old"}"#);
     // Constant rows come after the ends of the topics are looked up, and before any record is read. These fill the pipes.
-    let sql = "SELECT REPEAT('x', 500000) AS s UNION ALL ".repeat(4) + "SELECT s FROM users";
+    let constants = "SELECT REPEAT('x', 500000) AS s UNION ALL ".repeat(4);
+    let sql = format!(
+        "CREATE TABLE users (s STRING) WITH ('connector' = 'upsert-kafka'); {constants} SELECT s FROM users"
+    );
     let query = ["sql", &sql, "--format", "json", "--timeout", "90"];
     let mut process = node.command(&query).stdout(Stdio::piped()).spawn().unwrap();
     let mut output = BufReader::new(process.stdout.take().unwrap());

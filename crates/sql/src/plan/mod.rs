@@ -15,6 +15,7 @@ mod physical;
 mod properties;
 mod rank;
 mod relation;
+mod revision;
 mod scope;
 mod select;
 mod sets;
@@ -26,6 +27,8 @@ mod window;
 
 pub use physical::{Query, Reading, Source, Wanted};
 
+pub use relation::published;
+pub use revision::Widening;
 pub use target::{Job, Key};
 
 use crate::catalog::{Catalog, Mode};

@@ -69,7 +69,7 @@ impl Planner<'_> {
     }
 
     /// The table of a topic, which is the same throughout a statement.
-    fn topic(&mut self, name: &str) -> Result<Option<Table>> {
+    pub(super) fn topic(&mut self, name: &str) -> Result<Option<Table>> {
         if let Some(table) = self.topics.get(name) {
             return Ok(Some(table.clone()));
         }
@@ -247,7 +247,10 @@ pub(crate) fn declared_table(
 }
 
 /// The table of a topic that a job has described. Another user may have written the text, so only a layout is taken from it.
-fn published(name: &str, declaration: &str) -> Result<Table> {
+///
+/// # Errors
+/// If it is no valid `CREATE TABLE`.
+pub fn published(name: &str, declaration: &str) -> Result<Table> {
     let Kind::Create { definition: Relation::Table(mut definition), .. } = parse_one(declaration)?.kind
     else {
         return Err(Error::new(format!("the job that writes `{name}` has an invalid description of it")));

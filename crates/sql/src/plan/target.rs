@@ -44,7 +44,7 @@ pub struct Job {
     /// Its plan as text.
     pub plan: String,
     /// The parts of its plan that decide whether a deletion matches a row that it has written.
-    deletions: Vec<String>,
+    pub(super) deletions: Vec<String>,
     /// `table.local-time-zone`.
     pub zone: Zone,
     /// The columns of the target, and `$rowtime`, to which its watermark applies.
@@ -93,51 +93,6 @@ impl Job {
             secret.map(move |(key, value)| (format!("{prefix}{key}"), value))
         })
     }
-
-    /// Whether it can continue with the state and the positions of another job.
-    #[must_use]
-    pub fn continues(&self, other: &Self) -> bool {
-        let place =
-            |table: &Table| (table.topic.clone(), table.connector, table.value.format, table.start.clone());
-        let spelling = |table: &Table| {
-            (table.record_key.encoding.format, table.record_key.prefix.clone(), table.writes_one_partition)
-        };
-        let sources = |job: &Self| {
-            // The key of a table with updates is that of its rows in the state.
-            let input = |table: &Table| (place(table), table.key.clone());
-            job.query.sources.iter().map(|source| source.table.as_ref().map(input)).collect::<Vec<_>>()
-        };
-        let key = |job: &Self| {
-            job.target
-                .fields()
-                .iter()
-                .filter(|field| job.target.key.contains(field.name()))
-                .cloned()
-                .collect::<Vec<_>>()
-        };
-        // Rows that wait for a connector have the old names of their columns.
-        let has_all = |one: &Self, of: &Self| {
-            of.target.fields().iter().all(|field| one.target.fields().contains(field))
-        };
-        // The stored rows of a table with updates are decoded again when they are deleted.
-        let keeps_types = |(own, other): (&Table, &Table)| {
-            let is_retyped = |field: &FieldRef| {
-                other.fields().iter().any(|old| old.name() == field.name() && old != field)
-            };
-            let decodes_alike = own.value.reader_id == other.value.reader_id
-                && (!(own.needs_format_2() || other.needs_format_2())
-                    || own.declaration() == other.declaration());
-            !own.is_updating() || (decodes_alike && !own.fields().iter().any(is_retyped))
-        };
-        self.query.stateful == other.query.stateful
-            && self.inputs().zip(other.inputs()).all(keeps_types)
-            && (self.target.connector.is_topic() || has_all(self, other) || has_all(other, self))
-            && self.deletions == other.deletions
-            && (self.zone == other.zone || !(self.is_stateful() || self.query.is_updating))
-            && (self.key == Key::None || spelling(&self.target) == spelling(&other.target))
-            && sources(self) == sources(other)
-            && (place(&self.target), key(self)) == (place(&other.target), key(other))
-    }
 }
 
 impl Planner<'_> {
@@ -152,7 +107,7 @@ impl Planner<'_> {
         let declared = self.declared_target(write)?;
         let mut definition = declared.or(write.created.as_ref()).cloned().unwrap_or_default();
         definition.merge(Definition { options: write.options.clone(), ..Definition::default() });
-        let fields = declared.is_none().then(|| fields_of(&plan)).transpose()?;
+        let fields = declared.is_none().then(|| self.undeclared_columns(&plan, write)).transpose()?;
         let (mut target, warnings) = declared_table(&write.target.value, &definition, fields)?;
         self.warnings.extend(warnings);
         let written = written_columns(&definition, &target)?;
@@ -224,6 +179,35 @@ impl<'a> Planner<'a> {
             },
             |(table, _)| table,
         ))
+    }
+
+    /// The columns of a target that only its query describes. `INSERT INTO` names them by its list, or else takes those
+    /// that the query has not named from the topic.
+    fn undeclared_columns(&mut self, plan: &LogicalPlan, write: &Write) -> Result<Vec<Field>> {
+        let (fields, is_unnamed) = (fields_of(plan)?, |field: &Field| field.name().starts_with("EXPR$"));
+        let mut names = Vec::from_iter(write.columns.iter().map(|name| name.value.clone()));
+        if names.is_empty()
+            && write.created.is_none()
+            && fields.iter().any(is_unnamed)
+            && let Some(topic) = self.topic(&write.target.value)?.filter(|topic| topic.field_count() > 0)
+        {
+            names.extend(topic.fields().iter().map(|field| field.name().clone()));
+            let fits = |(field, name): (&Field, &String)| is_unnamed(field) || field.name() == name;
+            if names.len() != fields.len() || !fields.iter().zip(&names).all(fits) {
+                return Err(Error::new(format!(
+                    "`{}` has the columns {}, which the query does not match by position: name them, as in INSERT INTO table (a, b)",
+                    write.target.value,
+                    names.join(", ")
+                ))
+                .at(write.target.span));
+            }
+        }
+        if names.is_empty() {
+            return Ok(fields);
+        }
+        // `fit` reports a list of another length.
+        let types = fields.iter().map(Field::data_type).chain(std::iter::repeat(&DataType::Utf8));
+        Ok(names.iter().zip(types).map(|(name, of)| Field::new(name, of.clone(), true)).collect())
     }
 
     /// The table that `INSERT INTO` names, if a statement has declared it.

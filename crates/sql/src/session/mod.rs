@@ -11,7 +11,7 @@ use crate::parser::{
 };
 use crate::plan::{Planner, Query, Relations};
 use crate::settings::{OnError, Settings};
-use crate::{Error, Replication, Result, functions, types};
+use crate::{Error, Replication, Result, Table, functions, types};
 use datafusion_sql::sqlparser::ast::{self, Ident};
 use input::sql_options::is_secret;
 use std::collections::BTreeSet;
@@ -56,6 +56,8 @@ pub struct NewJob {
     pub if_exists: IfExists,
     /// Whether its statement waits for the present input.
     pub waits: bool,
+    /// Whether the rows of a job that it replaces may stay in the target.
+    pub keeps_old_rows: bool,
 }
 
 /// `None` while a statement is only repeated.
@@ -64,7 +66,7 @@ type Context<'a> = Option<(&'a dyn Catalog, Mode)>;
 /// The state that the statements of a script or a shell share.
 #[derive(Default)]
 pub struct Session {
-    /// Without a cluster, `CREATE TABLE … AS` defines a view, and `INSERT INTO` is a query.
+    /// Without a cluster, the statement of a job is a query, and `CREATE TABLE … AS` also defines a view.
     has_cluster: bool,
     relations: Relations,
     settings: Settings,
@@ -102,6 +104,30 @@ impl Session {
             .map_err(|error| error.at(span))
     }
 
+    /// Whether a statement has defined a table or a view.
+    #[must_use]
+    pub fn defines(&self, name: &str) -> bool {
+        self.relations.contains_key(name)
+    }
+
+    /// Plans one of its queries again, with other columns for an inferred table.
+    ///
+    /// # Errors
+    /// If the query is invalid with those.
+    pub fn plan_again(
+        &self,
+        query: &Query,
+        table: Table,
+        catalog: &dyn Catalog,
+        mode: Mode,
+    ) -> Result<Query> {
+        let (syntax, topics) =
+            query.origin.clone().ok_or_else(|| Error::new("the query is that of a job"))?;
+        let mut planner = Planner::new(&self.relations, catalog, mode, &self.settings);
+        planner.topics = topics.into_iter().chain([(table.name.clone(), table)]).collect();
+        kernels::zone::within(self.settings.zone, || self.query(&mut planner, syntax))
+    }
+
     /// Repeats a statement that has succeeded in an earlier process, if it has changed the session. Nothing is looked up.
     pub fn restore(&mut self, statement: Statement) {
         let _succeeded = self.execute(statement, None);
@@ -111,7 +137,10 @@ impl Session {
     fn execute(&mut self, mut statement: Statement, context: Context<'_>) -> Result<Outcome> {
         statement.qualify(self.database.as_deref(), &|name| self.relations.contains_key(name))?;
         self.warnings.extend(statement.warnings);
-        match self.without_jobs(statement.kind) {
+        match statement.kind {
+            Kind::Write(write, if_exists) if !self.has_cluster => {
+                return self.preview(&write, (if_exists, statement.text), context);
+            }
             Kind::Create { name, if_exists: if_exists @ (IfExists::Fail | IfExists::Keep), .. }
                 if self.relations.contains_key(&name.value) =>
             {
@@ -162,7 +191,8 @@ impl Session {
                 ));
             }
             Kind::Query(query) => {
-                return self.plan(context, |session, planner| session.query(planner, *query));
+                return self
+                    .plan(context, |session, planner| session.query(planner, query).map(Outcome::Query));
             }
             Kind::Explain(query) => return self.plan(context, |_, planner| explain(planner, *query)),
             Kind::Describe(name) => return self.plan(context, |_, planner| describe(planner, &name)),
@@ -191,11 +221,12 @@ impl Session {
         outcome
     }
 
-    fn query(&self, planner: &mut Planner<'_>, query: ast::Query) -> Result<Outcome> {
+    fn query(&self, planner: &mut Planner<'_>, syntax: Box<ast::Query>) -> Result<Query> {
         planner.warnings.extend(
             self.settings.ttl_millis.map(|_| "'table.exec.state.ttl' applies only to jobs".to_owned()),
         );
-        planner.plan(query).and_then(|plan| planner.build(&plan, false)).map(Outcome::Query)
+        let query = planner.plan(*syntax.clone()).and_then(|plan| planner.build(&plan, false))?;
+        Ok(Query { origin: Some((syntax, planner.topics.clone())), ..query })
     }
 
     fn show(&self, what: Listing, catalog: &dyn Catalog) -> Result<Outcome> {
@@ -222,22 +253,25 @@ impl Session {
         Ok(listing(&["name"], names.into_iter().map(|name| vec![name])))
     }
 
-    fn without_jobs(&self, kind: Kind) -> Kind {
-        if let (Kind::Write(Write { target, created, query, .. }, if_exists), false) =
-            (&kind, self.has_cluster)
-        {
-            let (name, if_exists) = (target.clone(), *if_exists);
-            return match created {
-                Some(_) => Kind::Create {
-                    name,
-                    if_exists,
-                    definition: Relation::View(query.clone(), Vec::new()),
-                    like: None,
-                },
-                None => Kind::Query(query.clone()),
-            };
+    /// The statement of a job, without a cluster.
+    fn preview(
+        &mut self,
+        Write { target, created, query, .. }: &Write,
+        (if_exists, text): (IfExists, String),
+        context: Context<'_>,
+    ) -> Result<Outcome> {
+        let mut query = query.clone();
+        if created.is_some() {
+            match (self.defines(&target.value), if_exists) {
+                (true, IfExists::Fail) => return Err(defined_already(target)),
+                (true, IfExists::Keep) => return Ok(Outcome::Defined),
+                _ => self.define(target, Relation::View(query, Vec::new()), text, context)?,
+            }
+            let all = parser::parse_one(&format!("SELECT * FROM {}", parser::quote(&target.value)))?;
+            let Kind::Query(all) = all.kind else { unreachable!("the text is a query") };
+            query = all;
         }
-        kind
+        self.plan(context, |session, planner| session.query(planner, query).map(Outcome::Query))
     }
 
     fn job(
@@ -247,7 +281,7 @@ impl Session {
         if_exists: IfExists,
     ) -> Result<NewJob> {
         let mut job = planner.job(write)?;
-        let Settings { on_error, ttl_millis, waits, ref job_name, .. } = self.settings;
+        let Settings { on_error, ttl_millis, waits, keeps_old_rows, ref job_name, .. } = self.settings;
         planner
             .warnings
             .extend((job.query.is_unbounded && ttl_millis.is_none()).then(|| UNBOUNDED.to_owned()));
@@ -261,28 +295,22 @@ impl Session {
                 .iter()
                 .filter_map(|name| Some(self.relations.get(name)?.1.clone()))
                 .collect(),
-            topics: planner
-                .topics
-                .iter()
-                .map(|(name, table)| (name.clone(), table.declaration_with(&table.start.options())))
-                .collect(),
+            topics: planner.topics.iter().map(|(name, table)| (name.clone(), table.pinned())).collect(),
             on_error,
             ttl_millis,
             settings: self.settings.stored(),
-            began_in_format_2: false,
             readers: planner
                 .topics
                 .iter()
                 .filter_map(|(name, table)| Some((name.clone(), table.value.reader_id?)))
                 .collect(),
-            format: None,
-            generation: 0,
-            is_replication: false,
+            ..Definition::default()
         };
         let secrets = job.secrets().map(|(key, value)| (key, value.clone())).collect();
         Ok(NewJob {
             name: plain_name(job_name.as_ref().unwrap_or(&write.target.value)),
             waits,
+            keeps_old_rows,
             definition,
             secrets,
             if_exists,
@@ -303,6 +331,7 @@ impl Session {
             secrets: secrets.map(|option| (option.key.clone(), option.value.clone())).collect(),
             if_exists,
             waits: self.settings.waits,
+            keeps_old_rows: self.settings.keeps_old_rows,
         })
     }
 

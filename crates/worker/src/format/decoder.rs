@@ -1,6 +1,7 @@
 //! Decodes records into the columns that a source of a query needs: those of the value, of the key, and the hidden ones.
 
 use super::columns::{self, map};
+use super::infer::{self, Miss};
 use super::interface::{Context, Finding, Format};
 use super::list;
 use super::raw::text;
@@ -10,13 +11,13 @@ use crate::stop::Stop;
 use arrow::array::{Array as _, ArrayRef, BinaryArray, Int8Array, Int32Array, Int64Array, StringArray};
 use arrow::buffer::OffsetBuffer;
 use arrow::compute::{cast, concat};
-use arrow::datatypes::{DataType, FieldRef, Schema, SchemaRef};
+use arrow::datatypes::{DataType, Field, FieldRef, Schema, SchemaRef};
 use dataflow::Changes;
 use formats::json_text::JsonText;
 use formats::schema_id;
 use sql::{Error, Hidden, Result, Table, Wanted};
 use std::borrow::Cow;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -33,6 +34,7 @@ pub(crate) struct Decoder {
     parses_values: bool,
     wanted: Wanted,
     findings: RefCell<BTreeMap<String, Option<jobs::Warning>>>,
+    has_omitted: Cell<bool>,
 }
 
 impl Decoder {
@@ -57,6 +59,7 @@ impl Decoder {
             key_fields,
             wanted: Wanted::default(),
             findings: RefCell::default(),
+            has_omitted: Cell::default(),
         })
     }
 
@@ -88,6 +91,23 @@ impl Decoder {
     /// Where the records have not matched the columns since the last call.
     pub(crate) fn take_findings(&self) -> impl Iterator<Item = Finding> + use<> {
         self.findings.take().into_iter()
+    }
+
+    /// Whether wider columns might keep more of the records since the last call.
+    pub(crate) fn take_omission(&self) -> bool {
+        self.has_omitted.take()
+    }
+
+    /// The columns of its inferred table, widened as far as the query needs that for some records.
+    pub(crate) fn widened(&self, records: &[Record], schemas: &Schemas<'_>, miss: Miss) -> Vec<Field> {
+        let inserted = records.iter().filter(|record| record.is_insert && record.value.is_some());
+        let mut seen = infer::seen(inserted, self.table.value.reader_id, schemas);
+        seen.retain(|field| self.reads_all() || self.fields.iter().any(|own| own.name() == field.name()));
+        infer::widened(self.table.fields(), &seen, miss)
+    }
+
+    fn reads_all(&self) -> bool {
+        self.wanted.has_wildcard && !self.fields.is_empty() && self.fields.len() == self.table.field_count()
     }
 
     /// Looks up the schemas that some records need.
@@ -263,9 +283,8 @@ impl Decoder {
             findings: &self.findings,
             is_inferred: !self.table.is_declared,
             whole_rows: &self.wanted.rows,
-            reads_all: self.wanted.has_wildcard
-                && !self.fields.is_empty()
-                && self.fields.len() == self.table.field_count(),
+            has_omitted: &self.has_omitted,
+            reads_all: self.reads_all(),
             is_lenient: encoding.is("ignore-parse-errors"),
             keeps_json: self.table.value.keeps_json,
             requires_fields: encoding.is("fail-on-missing-field"),

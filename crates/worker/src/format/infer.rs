@@ -2,7 +2,7 @@
 
 use super::schemas::{Payload, Schemas};
 use crate::record::Record;
-use arrow::datatypes::{DataType, Field, TimeUnit};
+use arrow::datatypes::{DataType, Field, FieldRef, Fields, TimeUnit};
 use formats::json_text::JsonText;
 use formats::row::RowType;
 use formats::schema_id::SchemaRef;
@@ -15,6 +15,20 @@ const DEPTH_MAX: usize = 20;
 
 /// The columns in the order in which they first occur. A record that is no object has none.
 pub(crate) fn columns(records: &[Record], reader_id: Option<i32>, schemas: &Schemas<'_>) -> Vec<Field> {
+    settled(seen(records.iter(), reader_id, schemas))
+}
+
+fn settled(mut columns: Vec<Field>) -> Vec<Field> {
+    columns.truncate(FIELDS_MAX);
+    columns.into_iter().map(|column| Field::new(column.name(), settle(column.data_type()), true)).collect()
+}
+
+/// The same, with NULL for the types that the records leave open.
+pub(super) fn seen<'r>(
+    records: impl Iterator<Item = &'r Record>,
+    reader_id: Option<i32>,
+    schemas: &Schemas<'_>,
+) -> Vec<Field> {
     let (reader, mut seen) =
         (reader_id.and_then(|id| schemas.get(SchemaRef::Id(id)).ok()), std::collections::BTreeSet::new());
     let resolved = |record: Payload<'_>| match (&*schemas.get(record.framed()?.0).ok()?, reader.as_deref()) {
@@ -30,13 +44,81 @@ pub(crate) fn columns(records: &[Record], reader_id: Option<i32>, schemas: &Sche
         None => Some(of_json(JsonText::parse(&schemas.json(record).ok()?).ok()?, 0)),
     };
     let mut columns = Vec::new();
-    for row in records.iter().map(Payload::value).filter(is_new).filter_map(of_record) {
+    for row in records.map(Payload::value).filter(is_new).filter_map(of_record) {
         if let DataType::Struct(fields) = row {
             add_fields(&mut columns, fields.iter().map(|field| Field::clone(field)));
         }
     }
-    columns.truncate(FIELDS_MAX);
-    columns.into_iter().map(|column| Field::new(column.name(), settle(column.data_type()), true)).collect()
+    columns
+}
+
+/// What records have shown to be wrong about inferred columns.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Miss {
+    /// A value cannot be read as its type.
+    Misfit,
+    /// All can be read, but fields or digits would be lost.
+    Omission,
+}
+
+/// Columns that take the values of `seen` too. After a misfit they gain no field, and otherwise no type changes without need.
+pub(crate) fn widened(known: &[FieldRef], seen: &[Field], miss: Miss) -> Vec<Field> {
+    let other = |name: &str| seen.iter().find(|field| field.name() == name);
+    let own = known.iter().map(|field| {
+        let of = field.data_type();
+        Field::new(
+            field.name(),
+            other(field.name()).map_or(of.clone(), |it| widen(of, it.data_type(), miss)),
+            true,
+        )
+    });
+    // A field that has only been null has no type yet.
+    let is_new = |field: &&Field| {
+        miss == Miss::Omission
+            && !field.data_type().is_null()
+            && known.iter().all(|own| own.name() != field.name())
+    };
+    settled(own.chain(seen.iter().filter(is_new).cloned()).collect())
+}
+
+fn widen(known: &DataType, seen: &DataType, miss: Miss) -> DataType {
+    match (known, seen, types::map_value(known), types::map_value(seen)) {
+        (DataType::Struct(known), DataType::Struct(seen), ..) => {
+            let seen = Vec::from_iter(seen.iter().map(|field| Field::clone(field)));
+            DataType::Struct(widened(known, &seen, miss).into())
+        }
+        (DataType::List(known), DataType::List(seen), ..) => {
+            types::array(widen(known.data_type(), seen.data_type(), miss))
+        }
+        (.., Some(known), Some(seen)) => types::map(widen(known, seen, miss)),
+        (_, DataType::Struct(_), Some(_), _) => known.clone(),
+        _ => Some(merge(known, seen))
+            .filter(|wider| miss == Miss::Misfit || !(*wider == DataType::Utf8 || wider.is_integer()))
+            .unwrap_or_else(|| known.clone()),
+    }
+}
+
+/// The name of a declared field or of one inside it that records lack, and their undeclared name that differs only in case.
+pub(crate) fn other_case(field: &Field, [declared, found]: [&Fields; 2]) -> Option<[String; 2]> {
+    let Some((_, same)) = found.find(field.name()) else {
+        let is_variant =
+            |name: &&String| name.eq_ignore_ascii_case(field.name()) && declared.find(name).is_none();
+        return found
+            .iter()
+            .map(|other| other.name())
+            .find(is_variant)
+            .map(|name| [field.name().clone(), name.clone()]);
+    };
+    let (declared, found) = (row_of(field.data_type())?, row_of(same.data_type())?);
+    declared.iter().find_map(|field| other_case(field, [declared, found]))
+}
+
+/// The fields of a row, or of the rows in an array.
+fn row_of(data_type: &DataType) -> Option<&Fields> {
+    if let DataType::List(element) = data_type {
+        return row_of(element.data_type());
+    }
+    if let DataType::Struct(fields) = data_type { Some(fields) } else { None }
 }
 
 /// The newest Avro schema of some records of a topic. Older ones are resolved against it.

@@ -5,7 +5,7 @@ use arrow::array::ArrayRef;
 use arrow::datatypes::{DataType, FieldRef};
 use jobs::{Warning, WarningKind};
 use sql::{Error, Result};
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 
 /// The most findings between two reports.
@@ -44,6 +44,8 @@ pub(super) struct Context<'a> {
     pub(super) findings: &'a RefCell<BTreeMap<String, Option<Warning>>>,
     /// Whether the columns come from a sample.
     pub(super) is_inferred: bool,
+    /// Set if wider columns would keep more of the records.
+    pub(super) has_omitted: &'a Cell<bool>,
     /// Whether the query asks for all fields of the present object, and not only for some by name.
     pub(super) reads_all: bool,
     /// The `ROW` types for which it does.
@@ -65,7 +67,8 @@ impl Context<'_> {
     }
 
     pub(super) fn left_out(&self, field: &str) {
-        let cause = format!("`{}` has fields that its sample lacks, such as `{field:.100}`", self.table);
+        self.has_omitted.set(true);
+        let cause = format!("`{}` has fields that its columns lack, such as `{field:.100}`", self.table);
         self.warn(
             "fields",
             WarningKind::DroppedFields,

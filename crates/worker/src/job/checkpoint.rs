@@ -59,7 +59,7 @@ pub(super) struct Checkpoint {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Extension {
     /// The [layout](sql::Query::layout) of the operators that have written the state.
-    layout: Option<Vec<String>>,
+    pub(super) layout: Option<Vec<String>>,
     /// Whether all timers up to the watermark have fired.
     pub(super) is_flushed: bool,
     pub(super) warnings: Recent,
@@ -71,6 +71,12 @@ pub(super) struct Extension {
     /// The outcome of the last command.
     #[serde(default)]
     pub(super) receipt: Option<jobs::Receipt>,
+    /// The [edition](sql::Definition::edition) of all rows in the target. From `ottla.version` 17 on, like the next field.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) edition: Option<u32>,
+    /// How far the state has been converted from `layout` to wider types.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) converted_to: Option<dataflow::Cursor>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

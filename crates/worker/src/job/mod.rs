@@ -16,6 +16,7 @@ mod stale;
 mod status;
 mod store;
 mod warnings;
+mod widening;
 
 use crate::cluster::Cluster;
 use crate::format::Schemas;
@@ -25,6 +26,7 @@ use crate::parent::Parent;
 use crate::pipeline::Pipeline;
 use crate::source::{Extent, Progress, Reader as _, Streams, Topic, stable_ends};
 use crate::stop::Stop;
+use crate::widening::Widener;
 use crate::{clock, connector, manage, replication};
 use base::planted;
 use checkpoint::Checkpoint;
@@ -37,7 +39,7 @@ use outbox::Outbox;
 pub(crate) use report::Reporter;
 use running::{COMMIT_BYTES, Cycle, Running, Target};
 use sender::Sender;
-use sql::{Definition, Job, Key, Replication};
+use sql::{Definition, Job, Key, Replication, Secrets};
 use status::Monitor;
 use std::collections::{BTreeMap, BTreeSet};
 pub(crate) use store::{Mark, Place, Store};
@@ -46,6 +48,7 @@ pub(crate) use store::{Mark, Place, Store};
 const BATCH_BYTES: usize = 512 << 10;
 /// How many entries of the state a rebuild deletes in one commit.
 const CLEARED_MAX: usize = 50_000;
+const REBUILDING: &str = "discarding its state for a rebuild";
 const REBUILD: &str = "To start over from what the inputs have now, run its statement with --rebuild";
 
 pub(crate) fn run(task: &Task, cluster: &Cluster, parent: &Parent, memory_bytes: u64) -> Result<(), Stop> {
@@ -85,7 +88,7 @@ pub(crate) fn run(task: &Task, cluster: &Cluster, parent: &Parent, memory_bytes:
     let mut reporter = Reporter::new(parent);
     let log = Log::open(task, &place, cluster, batch_bytes, &mut reporter)?;
     let is_damaged = log.store.is_damaged.clone();
-    let start = Start { task, cluster, parent, definition, inputs, memory_bytes, log, reporter };
+    let start = Start { task, cluster, parent, definition, secrets, inputs, memory_bytes, log, reporter };
     match start.run(job, topic, &Schemas::new(parent)) {
         Err(stop) if is_damaged.get() => {
             place.discard();
@@ -104,6 +107,7 @@ struct Start<'a> {
     cluster: &'a Cluster,
     parent: &'a Parent,
     definition: Definition,
+    secrets: Secrets,
     /// The topics that it reads, by name.
     inputs: Vec<String>,
     memory_bytes: u64,
@@ -120,6 +124,7 @@ impl<'a> Start<'a> {
         if self.task.is_paused {
             return self.report_paused(&job, &checkpoint, &monitor, &state);
         }
+        self.convert(&job, &mut checkpoint, &mut state)?;
         checkpoint
             .require_layout(&job.query.layout)
             .map_err(|cause| Stop::fail(format!("{cause}. {REBUILD}")))?;
@@ -143,6 +148,7 @@ impl<'a> Start<'a> {
         let mut pipeline =
             Pipeline::new(query.dataflow, query.sources, schemas, storage, checkpoint.watermark)?;
         pipeline.limit_memory(self.memory_bytes);
+        pipeline.widener = Some(self.widener(&checkpoint));
         pipeline.keeps_rows = connector.is_some() || captures;
         for &(source, partition, watermark) in checkpoint
             .lanes
@@ -160,7 +166,7 @@ impl<'a> Start<'a> {
             return Err(Stop::fail(format!("it has finished, and closed all its windows. {REBUILD}")));
         }
         let target = self.target(&table, topic, &streams, &checkpoint, &pipeline.dataflow.state)?;
-        let (Self { task, cluster, log, reporter, .. }, cycle) = (self, Cycle::new());
+        let (cycle, Self { task, cluster, log, reporter, .. }) = (Cycle::new(self.definition.edition), self);
         Running {
             task,
             cluster,
@@ -176,6 +182,41 @@ impl<'a> Start<'a> {
             cycle,
         }
         .run()
+    }
+
+    fn widener(&self, checkpoint: &Checkpoint) -> Widener<'a> {
+        let own = widening::Running {
+            task: self.task,
+            cluster: self.cluster,
+            definition: self.definition.clone(),
+            secrets: self.secrets.clone(),
+            has_rejected: checkpoint.counts.dead_letters > 0,
+        };
+        Widener::new(Box::new(move |table, wider| own.widen(table, wider)))
+    }
+
+    /// Converts state that has the types from before the last widening. Each commit notes how far that has come.
+    fn convert(&mut self, job: &Job, checkpoint: &mut Checkpoint, state: &mut State) -> Result<(), Stop> {
+        let (Some(topics), Some(stored)) =
+            (self.definition.narrower.clone(), checkpoint.extension.layout.clone())
+        else {
+            return Ok(());
+        };
+        let old = Definition { topics, ..self.definition.clone() }.plan(&self.secrets).ok();
+        let Some(old) = old.filter(|old| old.query.layout == stored && stored != job.query.layout) else {
+            return Ok(());
+        };
+        let mut cursor = Some(checkpoint.extension.converted_to.clone().unwrap_or_default());
+        while let Some(from) = cursor {
+            cursor = job.query.dataflow.convert(&old.query.dataflow, &from, state)?;
+            checkpoint.extension.converted_to.clone_from(&cursor);
+            if cursor.is_none() {
+                checkpoint.extension.layout = Some(job.query.layout.clone());
+            }
+            checkpoint.write(state);
+            self.commit(state, "converting its state to wider types")?;
+        }
+        Ok(())
     }
 
     fn target(
@@ -213,6 +254,9 @@ impl<'a> Start<'a> {
             }
             Some(_) | None => self.rebuild(job, state)?,
         };
+        if is_new {
+            checkpoint.extension.edition = self.definition.edition;
+        }
         checkpoint.extension.doubts.extend(migration::doubts(job, &checkpoint));
         checkpoint.upgrade(self.task.level);
         Ok((checkpoint, is_new))
@@ -289,7 +333,7 @@ impl<'a> Start<'a> {
         let (key, mut checkpoint) = (Checkpoint::key(), Checkpoint::new(self.definition.generation));
         checkpoint.state_start = self.log.start;
         while state.clear(CLEARED_MAX, |own| own == key)? > 0 {
-            self.commit_rebuild(state)?;
+            self.commit(state, REBUILDING)?;
         }
         if job.key == Key::None || !job.target.connector.is_topic() {
             return Ok(checkpoint);
@@ -298,7 +342,7 @@ impl<'a> Start<'a> {
         while let Some(records) = target.as_mut().map_or(Ok(None), Topic::next)? {
             records.iter().for_each(|record| stale::mark_stale(record, state));
             if state.changed_bytes() >= COMMIT_BYTES {
-                self.commit_rebuild(state)?;
+                self.commit(state, REBUILDING)?;
             }
         }
         let topics = job.inputs().filter(|table| table.connector.is_topic()).map(|table| &table.topic);
@@ -307,10 +351,10 @@ impl<'a> Start<'a> {
         Ok(checkpoint)
     }
 
-    fn commit_rebuild(&mut self, state: &mut State) -> Result<(), Stop> {
+    fn commit(&mut self, state: &mut State, activity: &str) -> Result<(), Stop> {
         let mut commit = Commit::new(Vec::new(), state);
         self.log.transact(&mut commit, &mut self.reporter)?;
         self.log.store(&commit)?;
-        self.reporter.send(jobs::State::Starting, Some("discarding its state for a rebuild".to_owned()))
+        self.reporter.send(jobs::State::Starting, Some(activity.to_owned()))
     }
 }

@@ -13,7 +13,7 @@ use super::status::Monitor;
 use crate::clock;
 use crate::cluster::Cluster;
 use crate::inputs::Input;
-use crate::output::{DeadLetter, Output, RECORD_BYTES_MAX, Row, TopicTarget};
+use crate::output::{DeadLetter, Output, RECORD_BYTES_MAX, TopicTarget};
 use crate::pipeline::Pipeline;
 use crate::source::Streams;
 use crate::stop::Stop;
@@ -59,10 +59,14 @@ pub(super) struct Cycle {
     prepared: Option<Commit>,
     delivery: Delivery,
     migration: Migration,
+    /// That of the definition.
+    edition: Option<u32>,
+    /// The key of the state from which rows are yet to be written again. After a crash all are.
+    restated_to: Vec<u8>,
 }
 
 impl Cycle {
-    pub(super) fn new() -> Self {
+    pub(super) fn new(edition: Option<u32>) -> Self {
         let now = clock::now();
         Self {
             committed_at: now,
@@ -77,6 +81,8 @@ impl Cycle {
             prepared: None,
             delivery: Delivery::Complete,
             migration: Migration::default(),
+            edition,
+            restated_to: Vec::new(),
         }
     }
 }
@@ -175,8 +181,10 @@ impl Running<'_> {
             self.cycle.migration.step(&mut self.pipeline, &mut self.output, &mut next.extension.doubts)?;
         let watermark = if is_finished { END } else { self.pipeline.watermarks.current() };
         let is_checked = !is_finished || self.pipeline.reject_unmatched(&mut self.output)?;
-        self.cycle.is_complete =
-            self.pipeline.flush(watermark, &mut self.output)? && !is_migrating && is_checked;
+        self.cycle.is_complete = self.pipeline.flush(watermark, &mut self.output)?
+            && !is_migrating
+            && is_checked
+            && self.restate(&mut next.extension.edition)?;
         let mut records = self.results(&mut next)?;
         next.counts.records_in += std::mem::take(&mut self.cycle.read);
         next.counts.dead_letters += std::mem::take(&mut self.output.rejected);
@@ -217,6 +225,17 @@ impl Running<'_> {
         Ok(Some(Commit::new(records, &mut dataflow.state)))
     }
 
+    /// Outputs a batch of rows again, unless the target has those of the present edition. Returns whether it has them afterwards.
+    fn restate(&mut self, written: &mut Option<u32>) -> Result<bool, Stop> {
+        if *written != self.cycle.edition {
+            match self.pipeline.restate(&self.cycle.restated_to, &mut self.output)? {
+                Some(next) => self.cycle.restated_to = next,
+                None => *written = self.cycle.edition,
+            }
+        }
+        Ok(*written == self.cycle.edition)
+    }
+
     /// The records for the rows since the last commit. Those for a connector go to the state.
     fn results(&mut self, next: &mut Checkpoint) -> Result<Vec<ProducerRecord>, Stop> {
         let (rows, state) = (self.output.take_rows(), &mut self.pipeline.dataflow.state);
@@ -243,32 +262,18 @@ impl Running<'_> {
         next.target_id = topic.continuing(next.target_id.as_deref())?;
         let (mut records, now) = (Vec::with_capacity(rows.len()), clock::now_millis());
         for row in rows {
-            let record = match topic.refusal(&row) {
-                None => topic.record(row, now),
-                Some(cause) => {
-                    // The previous row of its key no longer holds.
-                    let deletion = (self.output.is_keyed() && !self.pipeline.keeps_rows)
-                        .then(|| Row { value: None, ..row.clone() });
-                    self.output.reject_row(row, cause)?;
-                    let Some(deletion) = deletion.filter(|row| topic.refusal(row).is_none()) else {
-                        continue;
-                    };
-                    topic.record(deletion, now)
-                }
-            };
+            if let Some(cause) = topic.refusal(&row) {
+                self.output.reject_row(row, cause)?;
+                continue;
+            }
+            let record = topic.record(row, now);
             if next.rebuilds_until.is_some() {
                 mark_fresh(&record, state);
             }
             records.push(record);
         }
-        let has_reached = |(name, ends): (&String, &crate::cluster::Offsets)| {
-            let own = &next.topics[name];
-            ends.iter().all(|(index, end)| {
-                own.positions.get(index).is_none_or(|at| {
-                    at >= end || own.ends.as_ref().is_some_and(|bound| Some(at) >= bound.get(index))
-                })
-            })
-        };
+        let has_reached =
+            |(name, ends): (&String, &crate::cluster::Offsets)| next.topics[name].has_reached(ends);
         let is_loaded =
             next.topics.values().filter_map(|own| own.captured.as_ref()).all(|one| one.is_loaded());
         if self.cycle.is_complete

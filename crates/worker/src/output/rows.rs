@@ -205,10 +205,6 @@ impl Output {
         });
     }
 
-    pub(crate) fn is_keyed(&self) -> bool {
-        self.layout.key != Key::None
-    }
-
     /// Rejects a row that the target does not take.
     pub(crate) fn reject_row(&mut self, row: Row, cause: String) -> Result<()> {
         let record = Record { key: row.key, value: row.value, ..Record::default() };

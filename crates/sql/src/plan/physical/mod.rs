@@ -21,6 +21,8 @@ use datafusion_expr::execution_props::ExecutionProps;
 use datafusion_expr::physical_planning_context::PhysicalPlanningContext;
 use datafusion_expr::{Expr, FetchType, LogicalPlan, SkipType, lit};
 use datafusion_physical_expr::{PhysicalExprRef, create_physical_expr};
+use datafusion_sql::sqlparser::ast;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// A query that is ready to run.
@@ -49,6 +51,9 @@ pub struct Query {
     pub(crate) awaits_ties: bool,
     /// Whether it has operators that releases before `ottla.version` 9 lack.
     pub(crate) needs_format_2: bool,
+    pub(crate) plan: LogicalPlan,
+    /// Unless it is that of a job: what was planned, and the tables of the catalog with which it was.
+    pub(crate) origin: Option<(Box<ast::Query>, BTreeMap<String, Table>)>,
 }
 
 /// An input of a query.
@@ -144,6 +149,8 @@ impl Planner<'_> {
             ignores_ttl: false,
             awaits_ties: false,
             needs_format_2: false,
+            plan: plan.clone(),
+            origin: None,
         };
         let mut builder = Builder { mode: self.mode, query, numbered: 0 };
         builder.add(

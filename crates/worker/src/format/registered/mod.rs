@@ -108,6 +108,7 @@ impl Registered {
                 cause: format!("in the schema {id} of `{}`, {difference}", cx.table),
                 remedy: "Adapt the table or the query, and rebuild a job with --rebuild".to_owned(),
             };
+            cx.has_omitted.update(|has| has || difference.is_some());
             if is_newest {
                 cx.report(
                     &format!("schema {:?}", fields.first().map(|field| field.name())),

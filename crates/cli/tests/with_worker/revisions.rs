@@ -1,0 +1,250 @@
+//! The table of a job equals its query when records contradict its inferred columns, and when it is replaced or rebuilt.
+
+use super::node::Node;
+use base::Rng;
+use std::collections::BTreeMap;
+
+pub(super) const KEEP: &str = "SET 'ottla.old-rows' = 'keep';";
+
+fn order(key: impl std::fmt::Display, amount: impl std::fmt::Display) -> String {
+    format!("{{\"k\":\"{key}\",\"amount\":{amount}}}\n")
+}
+
+#[test]
+fn a_total_of_whole_numbers_gains_a_fraction() {
+    let node = Node::new(&[]);
+    node.say("produce orders", &[order("a", 40), order("a", 25), order("b", 1), order("b", 2)].concat());
+    let query =
+        "SELECT k, SUM(amount) AS total, MIN(amount) AS low, AVG(amount) AS mean FROM orders GROUP BY k";
+    let script = format!(
+        "CREATE OR REPLACE TABLE totals AS {query}; CREATE OR REPLACE TABLE `all` AS SELECT SUM(total) AS total FROM totals"
+    );
+    node.start(&script);
+    assert_eq!(node.query("SELECT * FROM totals ORDER BY k"), "a,65,25,32 b,3,1,1");
+    node.say("produce orders", &order("a", 19.75));
+    node.shows("SELECT * FROM totals ORDER BY k", "a,84.75,19.75,28.25 b,3.0,1.0,1.5");
+    node.shows("SELECT * FROM `all`", "87.75");
+    // Text would make the query invalid, so it is a bad record.
+    node.say("produce orders", &[order("b", "\"none\""), order("b", 3)].concat());
+    node.shows("SELECT total FROM totals WHERE k = 'b'", "6.0");
+    node.warns("totals", "dead-letters", "1 recent record was rejected");
+}
+
+#[test]
+fn a_script_that_runs_again_keeps_the_widened_columns() {
+    let node = Node::new(&[]);
+    let whole = order("a", 1).repeat(600);
+    node.say("produce orders", &[&*whole, &order("a", 0.5), &whole].concat());
+    let query = "SELECT SUM(amount) AS total FROM orders";
+    for _ in 0..2 {
+        node.start(&format!("CREATE OR REPLACE TABLE total AS {query}"));
+        assert_eq!([query, "SELECT * FROM total"].map(|sql| node.query(sql)), ["1200.5"; 2]);
+    }
+}
+
+#[test]
+fn a_rare_field_is_copied_and_the_sample_is_the_same_each_time() {
+    let node = Node::new(&[]);
+    node.topics("t", 3);
+    let line = |n: usize| match n {
+        2_000 | 2_501 | 3_002 => format!("{}|1|k|{{\"n\":{n},\"rare\":true}}", n % 3),
+        4_999 => format!("{}|1|k|{{\"n\":{n},\"last\":1}}", n % 3),
+        _ => format!("{}|1|k|{{\"n\":{n}}}", n % 3),
+    };
+    node.write("t", &Vec::from_iter((0..5_000).map(line)));
+    (0..20).for_each(|_| assert_eq!(node.query("SELECT COUNT(`last`) FROM t"), "1"));
+    assert_eq!(node.query("SELECT * FROM t").matches("true").count(), 3);
+    node.start("CREATE TABLE copy AS SELECT * FROM t");
+    assert_eq!(node.query("SELECT COUNT(*), COUNT(rare), COUNT(`last`) FROM copy"), "5000,3,1");
+}
+
+#[test]
+fn a_job_that_cannot_be_widened_stops_and_both_of_its_remedies_work() {
+    let node = Node::new(&[]);
+    node.say("produce orders", &order("a", 5));
+    let job = |name| {
+        format!("CREATE OR REPLACE TABLE {name} AS SELECT k, SUM(amount / 2) AS n FROM orders GROUP BY k")
+    };
+    node.start(&format!("{}; {}", job("exact"), job("kept")));
+    node.say("produce orders", &[order("a", 0.5), order("a", 2)].concat());
+    let detail = node.becomes("exact", "failed", "cannot be converted")["detail"].clone();
+    node.becomes("kept", "failed", "cannot be converted");
+    let declarations = detail.as_str().unwrap().split(": ").skip(1).filter_map(|rest| rest.split(';').next());
+    let [wider, narrower] = Vec::from_iter(declarations)[..] else { panic!("{detail}") };
+    assert_eq!(node.script(&format!("{wider}; {}", job("exact")), &["--rebuild", "--wait"]).0, 0);
+    assert!(node.start(&format!("{narrower}; {}", job("kept"))).contains("keeps its state"));
+    assert_eq!(["exact", "kept"].map(|name| node.query(&format!("SELECT n FROM {name}"))), ["3.75", "3"]);
+}
+
+#[test]
+fn a_large_state_is_converted_and_written_again_across_crashes() {
+    const KEYS: usize = 60_000;
+    let mut node = Node::new(&[]);
+    node.say("produce orders", &String::from_iter((0..KEYS).map(|key| order(key, 3))));
+    let job = "CREATE OR REPLACE TABLE halves AS SELECT k, MAX(amount) / 2 AS half FROM orders GROUP BY k";
+    node.start(job);
+    node.say("produce orders", &order("last", 0.5));
+    for _ in 0..2 {
+        let revision = node.job("halves")["revision"].clone();
+        crate::harness::eventually(
+            || node.job("halves"),
+            |job| job["state"] == "running" || job["revision"] != revision,
+        );
+        node.restart(|_| {});
+    }
+    node.start(job.replace("OR REPLACE TABLE", "TABLE IF NOT EXISTS").as_str());
+    assert_eq!(node.query("SELECT COUNT(*), SUM(half) FROM halves"), "60001,90000.25");
+}
+
+#[test]
+fn a_new_formula_replaces_every_row() {
+    let node = Node::new(&[]);
+    node.say("produce orders", &[order("a", 1_000), order("b", 2_000), order("c", 0)].concat());
+    let replace = |formula| {
+        node.start(&format!(
+            "CREATE OR REPLACE TABLE totals AS SELECT k, {formula} AS n FROM orders GROUP BY k"
+        ))
+    };
+    replace("SUM(amount)");
+    for (formula, rows) in [("SUM(amount) / 100", "a,10 b,20 c,0"), ("2000 / SUM(amount)", "a,2 b,1")] {
+        assert!(replace(formula).contains("writes its rows again"));
+        assert_eq!(node.query("SELECT * FROM totals ORDER BY k"), rows);
+    }
+    assert_eq!(node.job("totals")["dead_letters"], 1);
+}
+
+#[test]
+fn a_target_without_a_key_gets_no_row_twice_and_keeps_old_ones_only_on_request() {
+    let node = Node::new(&[]);
+    node.say("produce orders", &[order("a", 1), order("b", 2)].concat());
+    let job = |formula| format!("CREATE OR REPLACE TABLE copy AS SELECT {formula} AS n FROM orders");
+    node.start(&job("amount"));
+    let revision = node.job("copy")["revision"].clone();
+    for (options, remedy) in
+        [(&[][..], "'ottla.old-rows' = 'keep'"), (&["--rebuild"], "`ottla topic delete copy`")]
+    {
+        let (exit, said) = node.script(&job("-amount"), options);
+        assert!(exit == 1 && said.contains(remedy), "{said}");
+    }
+    assert_eq!(node.job("copy")["revision"], revision);
+    node.start(&format!("{KEEP} {}", job("-amount")));
+    node.say("produce orders", &order("c", 3));
+    node.shows("SELECT n FROM copy", "1 2 -3");
+    node.say("job delete copy", "");
+    node.say("topic delete copy", "");
+    node.start(&job("-amount"));
+    assert_eq!(node.query("SELECT n FROM copy"), "-1 -2 -3");
+}
+
+#[test]
+fn no_record_of_the_initial_backlog_is_late_for_the_default_watermark() {
+    let node = Node::new(&[]);
+    node.topics("t", 1);
+    // Every other record is of a producer that is 30 seconds behind. The last one closes all windows.
+    let times = (0..20_000_i64).map(|n| 100_000 + 10 * n - 30_000 * (n % 2)).chain([900_000]);
+    node.write("t", &Vec::from_iter(times.map(|time| format!("0|{time}|k|{{\"n\":1}}"))));
+    node.start(
+        "CREATE TABLE counts AS SELECT window_end, COUNT(*) AS n
+         FROM TUMBLE(TABLE t, DESCRIPTOR($rowtime), INTERVAL '10' SECOND) GROUP BY window_start, window_end",
+    );
+    node.shows("SELECT SUM(n) FROM counts WHERE window_end < TIMESTAMP '1970-01-01 00:10:00'", "20000");
+    assert_eq!(node.job("counts")["dead_letters"], 0);
+}
+
+#[test]
+fn a_row_that_is_too_large_leaves_the_previous_one() {
+    let node = Node::new(&[]);
+    node.say("topic create latest --config cleanup.policy=compact --config max.message.bytes=2000", "");
+    node.say("produce t", r#"{"k":1,"text":"short"}"#);
+    node.start("CREATE TABLE latest AS SELECT k, LAST_VALUE(text) AS text FROM t GROUP BY k");
+    node.say("produce t", &format!(r#"{{"k":1,"text":"{}"}}"#, "long".repeat(1_000)));
+    node.warns("latest", "dead-letters", "a row of the result");
+    assert_eq!(node.query("SELECT * FROM latest"), "1,short");
+}
+
+#[test]
+fn names_are_those_of_the_topic() {
+    let node = Node::new(&[]);
+    node.say("produce people", r#"{"name":"ann","userId":7}"#);
+    let table = "CREATE TABLE people (name STRING, USERID INT);";
+    for statement in ["SELECT USERID FROM people", "CREATE TABLE ids AS SELECT USERID FROM people"] {
+        let (exit, said) = node.script(&format!("{table} {statement}"), &[]);
+        assert!(exit == 1 && said.contains("its records have `userId`"), "{said}");
+    }
+    assert_eq!(node.query(&format!("{table} SELECT name FROM people")), "ann");
+    node.start("INSERT INTO people VALUES ('bob', 8); INSERT INTO people (userId, name) VALUES (9, 'cy')");
+    assert!(node.query("INSERT INTO people VALUES (10)").contains("has the columns name, userId"));
+    assert_eq!(node.query("SELECT * FROM people"), "ann,7 bob,8 cy,9");
+}
+
+/// The amounts of each key in quarters, and the number of records with a further field.
+#[derive(Default)]
+struct Orders {
+    quarters: BTreeMap<u64, Vec<u32>>,
+    notes: usize,
+}
+
+impl Orders {
+    fn add(&mut self, rng: &mut Rng, is_unusual: bool) -> String {
+        let (key, quarters) = (rng.below(5), u32::try_from(rng.below(400)).unwrap());
+        let (has_fraction, has_note) = (is_unusual && rng.below(4) == 0, is_unusual && rng.below(4) == 0);
+        let quarters = if has_fraction { quarters | 1 } else { quarters & !3 };
+        self.quarters.entry(key).or_default().push(quarters);
+        self.notes += usize::from(has_note);
+        order(key, format!("{}{}", f64::from(quarters) / 4.0, if has_note { ",\"note\":\"n\"" } else { "" }))
+    }
+
+    /// The rows of `SUM(amount) / divisor, MAX(amount)` by key. The division of integers truncates.
+    fn totals(&self, divisor: u32) -> String {
+        let are_whole = self.quarters.values().flatten().all(|quarters| quarters % 4 == 0);
+        let show = |number: f64| if are_whole { number.trunc().to_string() } else { format!("{number:?}") };
+        let row = |(key, all): (&u64, &Vec<u32>)| {
+            let [sum, max] = [all.iter().sum(), *all.iter().max().unwrap()].map(|it| f64::from(it) / 4.0);
+            format!("{key},{},{}", show(sum / f64::from(divisor)), show(max))
+        };
+        Vec::from_iter(self.quarters.iter().map(row)).join(" ")
+    }
+}
+
+#[test]
+fn tables_equal_their_queries_after_a_random_life() {
+    let (mut node, mut rng, mut orders) = (Node::new(&[]), Rng::new(base::seed(1)), Orders::default());
+    let totals = |divisor| {
+        format!(
+            "CREATE OR REPLACE TABLE totals AS SELECT k, SUM(amount) / {divisor} AS part, MAX(amount) AS top FROM orders GROUP BY k"
+        )
+    };
+    let (mut divisor, mut partitions) = (1, 1);
+    node.say("produce orders", &orders.add(&mut rng, false));
+    node.start(&format!("{}; CREATE TABLE copy AS SELECT * FROM orders", totals(divisor)));
+    for step in 0..12 {
+        let lines = String::from_iter((0..3).map(|_| orders.add(&mut rng, step > 2)));
+        match rng.below(5) {
+            0 => {
+                node.say("job pause totals", "");
+                node.say("produce orders", &lines);
+                node.say("job resume totals", "");
+            }
+            1 => {
+                node.say("produce orders", &lines);
+                node.restart(|_| {});
+            }
+            2 => {
+                partitions += 1;
+                node.say(&format!("topic alter orders -p {partitions}"), "");
+                node.say(&format!("produce orders -p {}", partitions - 1), &lines);
+            }
+            kind => {
+                divisor = 1 << rng.below(3);
+                let (exit, said) =
+                    node.script(&totals(divisor), if kind == 3 { &[] } else { &["--rebuild"] });
+                assert_eq!(exit, 0, "{said}");
+                node.say("produce orders", &lines);
+            }
+        }
+        node.shows("SELECT * FROM totals ORDER BY k", &orders.totals(divisor));
+    }
+    let sum: u32 = orders.quarters.values().flatten().sum();
+    node.shows("SELECT COUNT(*), CAST(4 * SUM(amount) AS INT) FROM copy", &format!("37,{sum}"));
+    assert_eq!(node.query("SELECT * FROM copy").matches(",n").count(), orders.notes);
+}

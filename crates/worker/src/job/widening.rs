@@ -1,0 +1,90 @@
+//! A job whose input contradicts its inferred columns replaces itself by one with wider columns.
+//!
+//! Nothing of the contradicting record is committed, so the next worker reads it again.
+
+use crate::cluster::Cluster;
+use crate::format::infer::{self, Miss};
+use crate::manage;
+use crate::stop::Stop;
+use arrow::datatypes::Field;
+use jobs::protocol::Task;
+use jobs::{Action, AlterSqlJobRequest, REVISION_LEVEL};
+use sql::{Definition, Job, Secrets, Table, Widening};
+
+/// The job as it runs.
+pub(super) struct Running<'a> {
+    pub(super) task: &'a Task,
+    pub(super) cluster: &'a Cluster,
+    pub(super) definition: Definition,
+    pub(super) secrets: Secrets,
+    /// Whether it has rejected any record before this worker.
+    pub(super) has_rejected: bool,
+}
+
+impl Running<'_> {
+    /// Returns only if the query cannot use the wider columns. Then a value that does not fit is a bad record.
+    pub(super) fn widen(&self, table: &Table, inferred: Table) -> Result<(), Stop> {
+        let wider = self.declared_by_writer(table)?.unwrap_or(inferred);
+        let mut definition = self.definition.clone();
+        definition.topics.insert(wider.name.clone(), wider.pinned());
+        let old = self.definition.plan(&self.secrets)?;
+        let Some(new) = definition.plan(&self.secrets).ok().filter(|_| definition != self.definition) else {
+            return Ok(());
+        };
+        if new.query.computes_with_more_text(&old.query)? {
+            return Ok(());
+        }
+        // The state has the latest record of each key. One that was rejected would be retracted although it has never counted.
+        let may_retract_rejected = self.has_rejected && table.is_updating() && old.is_stateful();
+        let Some(Widening { converts, restates }) = new.widening(&old)?.filter(|_| !may_retract_rejected)
+        else {
+            return Err(Stop::fail(format!(
+                "{0} has a record that needs wider columns, and the state or the rows of the job cannot be converted to them. \
+                 To recompute them, put this before its statement, and run that with --rebuild: {1}; \
+                 To keep them, and leave out what does not fit, run it with this instead: {2};",
+                table.topic,
+                wider.declaration(),
+                table.declaration()
+            )));
+        };
+        if (converts || restates) && self.task.level < REVISION_LEVEL {
+            return Err(Stop::Retry(format!(
+                "{} has a record that needs wider columns, for which the job needs ottla.version {REVISION_LEVEL}: {}",
+                table.topic,
+                manage::FINALIZE
+            )));
+        }
+        if converts {
+            definition.narrower = Some(self.definition.topics.clone());
+        }
+        if restates {
+            definition.restate();
+        }
+        self.replace(&new, &definition)?;
+        Err(Stop::Retry(format!("it has widened the columns of {}", table.topic)))
+    }
+
+    /// The job that has created a topic knows its types better than its JSON shows them.
+    fn declared_by_writer(&self, table: &Table) -> Result<Option<Table>, Stop> {
+        let Some(output) = self.cluster.ask(jobs::outputs)?.remove(&table.topic) else { return Ok(None) };
+        let declared = sql::published(&table.name, &output.declaration)?;
+        let declared = Vec::from_iter(declared.fields().iter().map(|field| Field::clone(field)));
+        let widen = |table: Table, miss| table.with_columns(infer::widened(table.fields(), &declared, miss));
+        Ok(Some([Miss::Misfit, Miss::Omission].into_iter().fold(table.clone(), widen)))
+    }
+
+    fn replace(&self, job: &Job, definition: &Definition) -> Result<(), Stop> {
+        let name = &self.task.name;
+        let stored = self.cluster.ask(async |admin| jobs::describe(admin, Some(name)).await)?.pop();
+        let Some(stored) = stored.filter(|stored| stored.definition == self.task.definition) else {
+            return Err(Stop::Retry("it has been replaced".to_owned()));
+        };
+        let request = AlterSqlJobRequest {
+            revision: stored.revision,
+            definition: serde_json::json!(definition).to_string().into(),
+            ..manage::request(name, job, &self.secrets)?
+        };
+        let replaced = self.cluster.ask(async |admin| jobs::alter(admin, Action::Replace, request).await);
+        replaced.map_err(|error| Stop::Retry(format!("it cannot store wider columns: {error}")))
+    }
+}

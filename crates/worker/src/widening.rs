@@ -1,0 +1,53 @@
+//! Notices the records that contradict the inferred columns of a table, and proposes wider ones.
+
+use crate::format::Schemas;
+use crate::format::infer::Miss;
+use crate::inputs::Input;
+use crate::record::Record;
+use crate::stop::Stop;
+use sql::Table;
+
+/// Gets a table, and the same with wider columns. It stops the query or the job if that has to use them.
+pub(crate) type Proposal<'a> = Box<dyn FnMut(&Table, Table) -> Result<(), Stop> + 'a>;
+
+/// The most declined proposals that are remembered, so that equal bad records are not planned again.
+const DECLINED_MAX: usize = 100;
+
+pub(crate) struct Widener<'a> {
+    propose: Proposal<'a>,
+    /// As declarations.
+    declined: Vec<String>,
+    /// The tables for which further fields were declined. Nearly all of their batches would have to be inferred.
+    closed: Vec<String>,
+}
+
+impl<'a> Widener<'a> {
+    pub(crate) fn new(propose: Proposal<'a>) -> Self {
+        Self { propose, declined: Vec::new(), closed: Vec::new() }
+    }
+
+    /// Checks records that were just decoded, before they have any effect.
+    pub(crate) fn check(
+        &mut self,
+        Input { table, decoder, .. }: &Input,
+        (records, is_decoded): (&[Record], bool),
+        schemas: &Schemas<'_>,
+    ) -> Result<(), Stop> {
+        let miss = match (is_decoded, decoder.take_omission()) {
+            _ if table.is_declared || table.envelope().is_some() => return Ok(()),
+            (false, _) => Miss::Misfit,
+            (true, true) if !self.closed.contains(&table.name) => Miss::Omission,
+            (true, _) => return Ok(()),
+        };
+        let wider = table.with_columns(decoder.widened(records, schemas, miss));
+        let declaration = wider.declaration();
+        if wider.fields() == table.fields() || self.declined.contains(&declaration) {
+            return Ok(());
+        }
+        (self.propose)(table, wider)?;
+        self.closed.extend((miss == Miss::Omission).then(|| table.name.clone()));
+        self.declined.truncate(DECLINED_MAX - 1);
+        self.declined.insert(0, declaration);
+        Ok(())
+    }
+}
