@@ -17,13 +17,11 @@ pub(crate) struct Widener<'a> {
     propose: Proposal<'a>,
     /// As declarations.
     declined: Vec<String>,
-    /// The tables for which further fields were declined. Nearly all of their batches would have to be inferred.
-    closed: Vec<String>,
 }
 
 impl<'a> Widener<'a> {
     pub(crate) fn new(propose: Proposal<'a>) -> Self {
-        Self { propose, declined: Vec::new(), closed: Vec::new() }
+        Self { propose, declined: Vec::new() }
     }
 
     /// Checks records that were just decoded, before they have any effect.
@@ -36,8 +34,8 @@ impl<'a> Widener<'a> {
         let miss = match (is_decoded, decoder.take_omission()) {
             _ if table.is_declared || table.envelope().is_some() => return Ok(()),
             (false, _) => Miss::Misfit,
-            (true, true) if !self.closed.contains(&table.name) => Miss::Omission,
-            (true, _) => return Ok(()),
+            (true, true) => Miss::Omission,
+            (true, false) => return Ok(()),
         };
         let wider = table.with_columns(decoder.widened(records, schemas, miss));
         let declaration = wider.declaration();
@@ -45,7 +43,6 @@ impl<'a> Widener<'a> {
             return Ok(());
         }
         (self.propose)(table, wider)?;
-        self.closed.extend((miss == Miss::Omission).then(|| table.name.clone()));
         self.declined.truncate(DECLINED_MAX - 1);
         self.declined.insert(0, declaration);
         Ok(())

@@ -27,6 +27,23 @@ fn so_do_those_of_level_10() {
     continue_jobs(10, false);
 }
 
+#[test]
+fn a_job_converts_its_state_only_after_the_upgrade_is_finalized() {
+    let directory = Directory::unpack(16);
+    let node = directory.start();
+    node.run("produce sales", r#"{"price": 40}"#).unwrap();
+    node.run("sql --wait", "CREATE TABLE revenue AS SELECT SUM(price) AS total FROM sales").unwrap();
+    let doubled = "CREATE OR REPLACE TABLE revenue AS SELECT 2 * SUM(price) AS total FROM sales";
+    assert!(node.run("sql", doubled).unwrap_err().contains("--rebuild recomputes them"));
+    node.run("produce sales", r#"{"price": 0.5}"#).unwrap();
+    eventually(|| node.ok("job describe revenue"), |job| job.contains("needs ottla.version 17"));
+    node.ok("cluster upgrade --finalize");
+    eventually(
+        || node.run("sql --format csv", "SELECT * FROM revenue").unwrap(),
+        |rows| rows == "total\n40.5\n",
+    );
+}
+
 fn continue_jobs(level: i64, finalizes: bool) {
     let directory = Directory::unpack(level);
     let node = directory.start();

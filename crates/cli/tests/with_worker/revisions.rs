@@ -1,6 +1,7 @@
 //! The table of a job equals its query when records contradict its inferred columns, and when it is replaced or rebuilt.
 
 use super::node::Node;
+use crate::harness::eventually;
 use base::Rng;
 use std::collections::BTreeMap;
 
@@ -28,6 +29,42 @@ fn a_total_of_whole_numbers_gains_a_fraction() {
     node.say("produce orders", &[order("b", "\"none\""), order("b", 3)].concat());
     node.shows("SELECT total FROM totals WHERE k = 'b'", "6.0");
     node.warns("totals", "dead-letters", "1 recent record was rejected");
+}
+
+#[test]
+fn an_open_window_is_converted_with_the_permissions_of_the_owner() {
+    let node = Node::secure(&[]);
+    for (operations, topic) in
+        [("read describe-configs", "orders"), ("create read write describe-configs", "sums")]
+    {
+        for operation in operations.split(' ') {
+            node.say(
+                &format!(
+                    "acl add --user jana --operation {operation} --topic {topic} --command-config admin"
+                ),
+                "",
+            );
+        }
+    }
+    node.say("topic create orders --config retention.ms=-1 --command-config admin", "");
+    let write = |millis, amount: f64| {
+        node.say(
+            r"produce orders -f %T|%v\n --command-config admin",
+            &format!("{millis}|{}", order("a", amount)),
+        )
+    };
+    let as_owner = |sql: &str, option| node.script(sql, &["--command-config", "jana", option]);
+    write(1_000, 40.0);
+    let (exit, said) = as_owner(
+        "CREATE TABLE sums AS SELECT SUM(amount) AS total, MAX(amount) AS top
+         FROM TUMBLE(TABLE orders, DESCRIPTOR($rowtime), INTERVAL '1' HOUR) GROUP BY window_start, window_end",
+        "--wait",
+    );
+    assert_eq!(exit, 0, "{said}");
+    write(2_000, 0.5);
+    write(9_000_000, 1.0);
+    eventually(|| as_owner("SELECT * FROM sums", "--format=csv").1, |rows| rows == "total,top\n40.5,40.0\n");
+    assert_eq!(node.job("sums")["owner"], "User:jana");
 }
 
 #[test]
@@ -86,10 +123,7 @@ fn a_large_state_is_converted_and_written_again_across_crashes() {
     node.say("produce orders", &order("last", 0.5));
     for _ in 0..2 {
         let revision = node.job("halves")["revision"].clone();
-        crate::harness::eventually(
-            || node.job("halves"),
-            |job| job["state"] == "running" || job["revision"] != revision,
-        );
+        eventually(|| node.job("halves"), |job| job["state"] == "running" || job["revision"] != revision);
         node.restart(|_| {});
     }
     node.start(job.replace("OR REPLACE TABLE", "TABLE IF NOT EXISTS").as_str());

@@ -81,7 +81,7 @@ pub(crate) fn widened(known: &[FieldRef], seen: &[Field], miss: Miss) -> Vec<Fie
     settled(own.chain(seen.iter().filter(is_new).cloned()).collect())
 }
 
-fn widen(known: &DataType, seen: &DataType, miss: Miss) -> DataType {
+pub(super) fn widen(known: &DataType, seen: &DataType, miss: Miss) -> DataType {
     match (known, seen, types::map_value(known), types::map_value(seen)) {
         (DataType::Struct(known), DataType::Struct(seen), ..) => {
             let seen = Vec::from_iter(seen.iter().map(|field| Field::clone(field)));

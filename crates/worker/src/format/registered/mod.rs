@@ -3,6 +3,7 @@
 mod difference;
 mod schema;
 
+use super::infer::Miss;
 use super::interface::{Context, Format, Writer};
 use super::json::write::{Objects, Style};
 use super::schemas::Payload;
@@ -38,6 +39,8 @@ struct Written {
     row: Option<DataType>,
     /// How the schema differs from the columns that are read.
     difference: Option<String>,
+    /// Whether inferred columns would have to widen for that.
+    is_wider: bool,
 }
 
 impl Registered {
@@ -78,7 +81,9 @@ impl Registered {
             .as_ref()
             .filter(|_| is_other)
             .and_then(|row| difference("", [&columns, row], previous, cx.is_inferred));
-        Ok(Written { since: payload.timestamp(), resolver, row, difference })
+        let is_wider = difference.is_some()
+            && row.as_ref().is_some_and(|row| infer::widen(&columns, row, Miss::Omission) != columns);
+        Ok(Written { since: payload.timestamp(), resolver, row, difference, is_wider })
     }
 
     /// Reads payloads that have the same schema.
@@ -97,7 +102,7 @@ impl Registered {
             let is_newest = ranks().all(|other| order(&other, &rank).is_le());
             let previous = ranks().filter(|other| order(other, &rank).is_lt()).max_by(order);
             let previous = previous.and_then(|(_, id)| writers[&id].row.clone());
-            let Written { resolver, difference, .. } = match writers.entry(id) {
+            let Written { resolver, difference, is_wider, .. } = match writers.entry(id) {
                 Entry::Occupied(known) => known.into_mut(),
                 Entry::Vacant(new) => {
                     new.insert(self.written(id, (payloads[0], previous.as_ref()), fields, cx)?)
@@ -108,7 +113,7 @@ impl Registered {
                 cause: format!("in the schema {id} of `{}`, {difference}", cx.table),
                 remedy: "Adapt the table or the query, and rebuild a job with --rebuild".to_owned(),
             };
-            cx.has_omitted.update(|has| has || difference.is_some());
+            cx.has_omitted.update(|has| has || *is_wider);
             if is_newest {
                 cx.report(
                     &format!("schema {:?}", fields.first().map(|field| field.name())),
