@@ -33,6 +33,7 @@ ottla job export totals > totals.sql
 ottla job skip report
 ottla job verify shop
 ottla job recopy shop public.orders
+ottla job cutover shop --dry-run
 ottla job guard > guard.sql
 ottla job forget-sources shop
 ottla job delete totals

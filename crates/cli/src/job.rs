@@ -34,6 +34,11 @@ pub(crate) enum Job {
     Verify(Named),
     /// Copy tables of a replication again.
     Recopy(Recopy),
+    /// End a replication, once its target can take the place of its source.
+    ///
+    /// Checks that writes to the source have stopped, compares rows and schemas, sets the sequences of the target, and deletes
+    /// the job. If the schemas differ, it prints the statements to run in the target.
+    Cutover(Cutover),
     /// Print the SQL with which a superuser protects a PostgreSQL source from failing updates.
     Guard,
     /// Stop dropping the replication slots in a job's former sources, such as a database that no longer exists.
@@ -58,6 +63,16 @@ pub(crate) struct Recopy {
     /// Patterns such as 'public.orders' or 'sales.*', separated by commas.
     #[arg(help_heading = None::<&str>)]
     tables: String,
+}
+
+/// `ottla job cutover`
+#[derive(Debug, Args)]
+pub(crate) struct Cutover {
+    /// Only check. The sequences and the job stay as they are.
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    job: Named,
 }
 
 /// `ottla job list`
@@ -112,6 +127,7 @@ impl Job {
                 Self::Skip(skip) => skip.run().await,
                 Self::Verify(job) => job.ask_replication(Operation::Verify).await,
                 Self::Recopy(Recopy { job, tables }) => job.ask_replication(Operation::Recopy(tables)).await,
+                Self::Cutover(cutover) => cutover.run().await,
                 Self::Guard => say(include_str!("../../../examples/cdc/guard.sql").trim_end()),
                 Self::Export(Export { allow_differences, job, registry }) => {
                     export(&job.name, allow_differences, &job.connect, &registry).await
@@ -246,8 +262,15 @@ impl Skip {
     }
 }
 
+impl Cutover {
+    async fn run(self) -> Done {
+        self.job.ask_replication(Operation::Cutover { is_dry_run: self.dry_run }).await?;
+        if self.dry_run { Ok(()) } else { self.job.delete().await }
+    }
+}
+
 impl Named {
-    async fn ask_replication(self, operation: Operation) -> Done {
+    async fn ask_replication(&self, operation: Operation) -> Done {
         let job = jobs::describe_one(&self.connect.admin()?, &self.name).await?;
         if !job.is_replication() {
             return Err(Failure::failed(format!(

@@ -25,6 +25,12 @@ pub enum Operation {
     Verify,
     /// Copies the tables that match a pattern again.
     Recopy(String),
+    /// Checks that the target of a replication can take the place of its source, and sets its sequences. From
+    /// [`REVISION_LEVEL`](crate::REVISION_LEVEL) on.
+    Cutover {
+        /// Whether it only checks.
+        is_dry_run: bool,
+    },
 }
 
 /// The outcome of a [`Command`].
@@ -36,6 +42,9 @@ pub struct Receipt {
     pub summary: String,
     /// Empty if it has succeeded in full.
     pub problems: Vec<String>,
+    /// SQL that would make a target equal to its source. A status has it for as long as the worker runs.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub script: String,
 }
 
 impl Command {
@@ -46,6 +55,6 @@ impl Command {
         let shown =
             all.iter().take(PROBLEMS_MAX).map(|text| text[..text.floor_char_boundary(400)].to_owned());
         let rest = (all.len() > PROBLEMS_MAX).then(|| format!("and {} more", all.len() - PROBLEMS_MAX));
-        Receipt { id: self.id.clone(), summary, problems: shown.chain(rest).collect() }
+        Receipt { id: self.id.clone(), summary, problems: shown.chain(rest).collect(), script: String::new() }
     }
 }

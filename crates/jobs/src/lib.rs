@@ -26,7 +26,7 @@ pub use wire::alter_sql_job::AlterSqlJobRequest;
 pub const FORMAT_2_LEVEL: i16 = 9;
 /// The `ottla.version` from which every worker reads the options that name the CA of a connection.
 pub const CA_FILE_LEVEL: i16 = 17;
-/// The `ottla.version` from which a job converts its state to wider types, and writes its rows again from it.
+/// The `ottla.version` from which a job converts its state to wider types and writes its rows again from it, and has a cut-over.
 pub const REVISION_LEVEL: i16 = 17;
 /// The `ottla.version` from which there are replications, and jobs keep the rows that their target has rejected.
 pub const REPLICATION_LEVEL: i16 = 10;

@@ -98,6 +98,9 @@ fn without_row(status: String, has_postgres: bool) -> String {
     if let Some(serde_json::Value::Array(problems)) = json.pointer_mut("/receipt/problems") {
         problems.fill(format!("a problem, which {WHO}").into());
     }
+    if let Some(script) = json.pointer_mut("/receipt/script") {
+        *script = format!("-- statements, which {WHO}").into();
+    }
     if let Some(row) = json.pointer_mut("/blocked/row") {
         *row = "(hidden)".into();
         json["detail"] = format!("a row blocks it, which {WHO}").into();
@@ -119,6 +122,7 @@ mod tests {
             r#"{"detail":"t cannot be copied: ERROR: violates a check DETAIL: Failing row contains (4711)"}"#,
             r#"{"detail":"the row (4711) of t has more than 64 MiB"}"#,
             r#"{"receipt":{"problems":["t is unchecked: 4711"]}}"#,
+            r#"{"receipt":{"script":"ALTER TABLE t ALTER n SET DEFAULT 4711"}}"#,
         ] {
             assert!(!super::without_row(status.to_owned(), true).contains("4711"), "{status}");
         }

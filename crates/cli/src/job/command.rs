@@ -30,7 +30,14 @@ pub(crate) async fn run(connect: &Connect, job: &Job, operation: Operation) -> D
         sleep(POLL).await;
         let Job { status, revision, .. } = jobs::describe_one(&admin, name).await?;
         if let Some(receipt) = status.receipt.filter(|receipt| receipt.id == id) {
-            say(&visible(&receipt.summary))?;
+            if receipt.script.is_empty() {
+                say(&visible(&receipt.summary))?;
+            } else {
+                // The output is a script, so the summary is a comment. The body of a function may have tabs.
+                let line = |line: &str| Vec::from_iter(line.split('\t').map(visible)).join("\t");
+                let lines = Vec::from_iter(receipt.script.lines().map(line));
+                say(&format!("-- {}\n{}", visible(&receipt.summary), lines.join("\n")))?;
+            }
             let Some((last, others)) = receipt.problems.split_last() else { return Ok(()) };
             others.iter().for_each(|problem| note(&format!("error: {}", visible(problem))));
             return Err(Failure::failed(visible(last)));

@@ -6,13 +6,14 @@
 
 use super::changes::{Change, Decoder, Step};
 use super::context::Context;
+use super::cutover::Cutover;
 use super::feed::Feed;
 use super::halt::Halt;
 use super::shape::{Catalog, Name};
 use super::source::{Omissions, Probe, Snapshot, Source, Survey};
 use super::target::{self, Target};
 use super::topics::Topics;
-use super::verify::Verification;
+use super::verify::{Report, Verification};
 use super::{catalog, monitor, preflight};
 use crate::clock;
 use crate::connector::postgres::ledger::Ledger;
@@ -54,6 +55,8 @@ pub(super) struct Attempt<'a, 'm> {
     /// The transactions before its LSN may be applied.
     probe: Probe,
     barrier: Option<Barrier<'a>>,
+    /// It waits for the changes that the source may have had during its comparison.
+    cutover: Option<Cutover>,
     omissions: Omissions,
     /// The patterns of a `recopy` that match no replicated table.
     unmatched: Vec<String>,
@@ -106,6 +109,7 @@ impl<'a, 'm> Attempt<'a, 'm> {
             topics,
             probe: Probe::default(),
             barrier: None,
+            cutover: None,
             omissions: Omissions::default(),
             unmatched: Vec::new(),
             reached: 0,
@@ -120,7 +124,9 @@ impl<'a, 'm> Attempt<'a, 'm> {
         loop {
             for frame in self.feed.next(self.cx, INTERVAL)? {
                 self.handle(frame)?;
+                self.conclude_cutover()?;
             }
+            self.conclude_cutover()?;
             let now = clock::now();
             if !self.is_in_transaction && self.feed.is_empty() && now - self.times.committed >= INTERVAL {
                 self.commit()?;
@@ -184,6 +190,7 @@ impl<'a, 'm> Attempt<'a, 'm> {
 
     fn apply(&mut self, change: Change) -> Result<(), Halt> {
         self.read += 1;
+        self.cutover.iter_mut().for_each(|cutover| cutover.has_seen_writes = true);
         self.topics.iter_mut().try_for_each(|topics| topics.apply(&change, &self.source))?;
         self.target.as_mut().map_or(Ok(()), |target| target.apply(change))
     }
@@ -258,14 +265,14 @@ impl<'a, 'm> Attempt<'a, 'm> {
 
     /// Prepares the destinations for the present catalog, and sets the barrier.
     fn reconcile(&mut self) -> Result<(), Halt> {
+        self.cutover = None;
         let (survey, snapshot) = self.survey()?;
         let Survey { catalog, omissions, probe, end_lsn } = survey;
         self.omissions = omissions;
         self.target
             .iter_mut()
             .try_for_each(|target| target.prepare(&catalog, snapshot.as_ref(), &self.source))?;
-        let is_needed = self.topics.as_ref().is_some_and(Topics::has_work)
-            || self.operation() == Some(&Operation::Verify);
+        let is_needed = self.topics.as_ref().is_some_and(Topics::has_work) || self.compares();
         // An open snapshot holds back the source's vacuum.
         let (has_copies, snapshot) = (snapshot.is_some(), snapshot.filter(|_| is_needed));
         self.cx.monitor.borrow_mut().begin(None);
@@ -296,6 +303,10 @@ impl<'a, 'm> Attempt<'a, 'm> {
 
     fn operation(&self) -> Option<&'a Operation> {
         self.cx.books.borrow().command(self.cx.task).map(|command| &command.operation)
+    }
+
+    fn compares(&self) -> bool {
+        matches!(self.operation(), Some(Operation::Verify | Operation::Cutover { .. }))
     }
 
     /// Lets each destination choose the tables that it has to copy. Returns whether that needs a snapshot.
@@ -331,7 +342,7 @@ impl<'a, 'm> Attempt<'a, 'm> {
             .topics
             .as_mut()
             .map_or(Ok(false), |topics| topics.plan(catalog, &forced, &self.memory.copied))?;
-        Ok(of_target || of_topics || operation == Some(&Operation::Verify))
+        Ok(of_target || of_topics || self.compares())
     }
 
     fn note_loaded(&self) -> Result<(), Halt> {
@@ -350,34 +361,65 @@ impl<'a, 'm> Attempt<'a, 'm> {
         self.target.iter_mut().try_for_each(|target| target.finish(catalog))?;
         self.topics.iter_mut().try_for_each(|topics| topics.finish(catalog, snapshot.as_ref()))?;
         let copied = std::mem::take(&mut self.memory.copied);
-        let outcome = match (self.operation(), snapshot) {
-            (None, _) => None,
-            (Some(Operation::Verify), Some(snapshot)) => {
-                let (target, topics, omissions) =
-                    (self.target.as_ref(), self.topics.as_ref(), &self.omissions);
-                Some(Verification { cx: self.cx, target, topics, omissions }.run(catalog, snapshot)?)
+        let (target, topics) = (self.target.as_ref(), self.topics.as_ref());
+        let verification =
+            Verification { cx: self.cx, source: &self.source, target, topics, omissions: &self.omissions };
+        let refusal =
+            |problem: &str| Some(Report { problems: vec![problem.to_owned()], ..Report::default() });
+        let report = match (self.operation(), snapshot, target) {
+            (None, ..) => None,
+            (Some(Operation::Verify), Some(snapshot), _) => {
+                let mut report = verification.run(catalog, snapshot)?;
+                report.summary +=
+                    target.map_or("", |_| ". `ottla job cutover --dry-run` also compares the schemas");
+                Some(report)
             }
-            (Some(Operation::Recopy(_)), _) => {
+            (Some(Operation::Cutover { .. }), ..) if self.cx.task.level < jobs::REVISION_LEVEL => {
+                refusal("a cut-over needs a finalized upgrade: run `ottla cluster upgrade --finalize`")
+            }
+            (Some(&Operation::Cutover { is_dry_run }), Some(snapshot), Some(target)) => {
+                let rows = verification.run(catalog, snapshot)?;
+                self.cutover = Some(Cutover::compare(rows, catalog, (&self.source, target), is_dry_run)?);
+                None
+            }
+            (Some(Operation::Cutover { .. }), ..) => {
+                refusal("the replication has no 'target.url' to cut over to")
+            }
+            (Some(Operation::Recopy(_)), ..) => {
                 let problem =
                     |pattern| format!("no replicated table matches {pattern}: expected SCHEMA.TABLE");
-                Some((
-                    format!("{} tables copied again", copied.len()),
-                    self.unmatched.iter().map(problem).collect(),
-                ))
+                Some(Report {
+                    summary: format!("{} tables copied again", copied.len()),
+                    problems: self.unmatched.iter().map(problem).collect(),
+                    ..Report::default()
+                })
             }
             (
                 Some(Operation::Verify | Operation::Skip(_) | Operation::SkipDeferred | Operation::Redrive),
-                _,
-            ) => Some((String::new(), vec!["a replication has no rejected or deferred rows".to_owned()])),
+                ..,
+            ) => refusal("a replication has no rejected or deferred rows"),
         };
         self.cx.monitor.borrow_mut().begin(None);
         self.commit()?;
         self.note_loaded()?;
-        if let Some((command, (summary, problems))) = self.cx.task.command.as_ref().zip(outcome) {
-            self.cx.books.borrow_mut().head.receipt = Some(command.receipt(summary, &problems));
-            self.cx.commit(Vec::new(), Vec::new())?;
-        }
-        Ok(())
+        report.map_or(Ok(()), |report| self.answer(&report))
+    }
+
+    fn conclude_cutover(&mut self) -> Result<(), Halt> {
+        let is_due = |cutover: &mut Cutover| !self.is_in_transaction && self.reached >= cutover.end_lsn;
+        let Some(cutover) = self.cutover.take_if(is_due) else { return Ok(()) };
+        self.commit()?;
+        let Some(target) = &self.target else { return Ok(()) };
+        let report = cutover.conclude(&self.probe, &self.source, target)?;
+        self.answer(&report)
+    }
+
+    fn answer(&self, report: &Report) -> Result<(), Halt> {
+        let receipt =
+            self.cx.task.command.as_ref().map(|own| own.receipt(report.summary.clone(), &report.problems));
+        self.cx.monitor.borrow_mut().script = report.script();
+        self.cx.books.borrow_mut().head.receipt = receipt;
+        Ok(self.cx.commit(Vec::new(), Vec::new())?)
     }
 }
 

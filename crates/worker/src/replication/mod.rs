@@ -10,6 +10,7 @@ mod books;
 mod catalog;
 mod changes;
 mod context;
+mod cutover;
 mod database;
 mod feed;
 mod halt;

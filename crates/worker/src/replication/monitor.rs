@@ -27,6 +27,8 @@ pub(super) struct Monitor<'a> {
     pub(super) is_started: bool,
     /// All changes before this time are written.
     pub(super) complete_ms: Option<i64>,
+    /// That of the last receipt. It is too large to be part of each commit.
+    pub(super) script: String,
 }
 
 struct Activity {
@@ -39,8 +41,9 @@ struct Activity {
 impl<'a> Monitor<'a> {
     pub(super) fn new(reporter: Reporter<'a>, slot: String, head: &Head) -> Self {
         let (watch, complete_ms) = (Watch::default(), head.complete_ms);
+        let (activity, obstacle, script) = Default::default();
         let mut monitor =
-            Self { reporter, watch, slot, activity: None, obstacle: None, is_started: false, complete_ms };
+            Self { reporter, watch, slot, activity, obstacle, is_started: false, complete_ms, script };
         monitor.note(head);
         monitor
     }
@@ -51,6 +54,7 @@ impl<'a> Monitor<'a> {
             (Some(head.records_in), Some(head.rows_out), Some(0));
         (status.rejected_rows, status.receipt, status.warnings) =
             (Some(0), head.receipt.clone(), head.warnings.clone());
+        status.receipt.iter_mut().for_each(|receipt| receipt.script.clone_from(&self.script));
     }
 
     pub(super) fn begin(&mut self, activity: Option<String>) {

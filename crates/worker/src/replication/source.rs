@@ -89,7 +89,7 @@ impl<'a> Source<'a> {
         database.run(&format!("{}; {COMMIT_LOCALLY}", settings("SET"))).map(|()| Self(database))
     }
 
-    fn end_of_wal(&self) -> Result<u64, Halt> {
+    pub(super) fn end_of_wal(&self) -> Result<u64, Halt> {
         let lsn = self.0.text("SELECT pg_current_wal_flush_lsn()")?;
         pg_walstream::parse_lsn(&lsn).map_err(|error| Halt::Wait(error.to_string()))
     }

@@ -7,7 +7,7 @@ use crate::shell::{root, run};
 pub(super) fn lane() -> Result<(), String> {
     unit::with_worker()?;
     with_postgres("cli")?;
-    python(&["unittest", "test_replication"])?;
+    python(&["unittest", "test_replication", "test_cutover"])?;
     python(&["differential", "--rounds=3"])
 }
 

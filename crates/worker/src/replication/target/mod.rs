@@ -13,10 +13,10 @@ use super::database::{Database, settings};
 use super::halt::Halt;
 use super::preflight::{IDENTITY, IS_SOURCE};
 use super::register::{Entry, Progress, Register};
-use super::shape::{Catalog, Name};
+use super::shape::{Catalog, Name, Shape};
 use super::source::Source;
 use crate::connector::postgres::ledger::{Ledger, Position};
-use crate::connector::postgres::quoting::{evict, joined, literal, lock_key};
+use crate::connector::postgres::quoting::{evict, joined, literal, lock_key, quote};
 use crate::connector::postgres::server::{Allowed, explain};
 use crate::stop::Stop;
 use jobs::{Warning, WarningKind};
@@ -149,6 +149,44 @@ impl<'a> Target<'a> {
             stalled: BTreeMap::new(),
             buffer: apply::Buffer::default(),
         }
+    }
+
+    /// Works on its database in a transaction of its own. All changes so far are committed.
+    pub(super) fn transact<T>(&self, work: impl FnOnce(&Database<'a>) -> Result<T, Halt>) -> Result<T, Halt> {
+        self.database.run(&begin_sql())?;
+        let outcome = work(&self.database);
+        self.database.run(if outcome.is_ok() { "COMMIT" } else { "ROLLBACK" }).and(outcome)
+    }
+
+    /// Its table with the name of one of the source.
+    pub(super) fn table(&self, name: &Name) -> Option<&Shape> {
+        self.actual.get(name)
+    }
+
+    /// The statements that remove the columns that the source lacks, and the job's tables that it has dropped.
+    pub(super) fn leftovers(
+        &self,
+        catalog: &Catalog,
+        Source(source): &Source<'_>,
+    ) -> Result<Vec<String>, Halt> {
+        let mut statements = Vec::new();
+        for shape in catalog.values().filter(|shape| shape.ancestors.is_empty()) {
+            let columns = self.table(&shape.name).into_iter().flat_map(|own| &own.columns);
+            statements.extend(columns.filter(|own| shape.column(&own.name).is_none()).map(|own| {
+                format!("ALTER TABLE {} DROP COLUMN IF EXISTS {}", shape.name.quoted(), quote(&own.name))
+            }));
+        }
+        for Entry { shape, destination_id, .. } in
+            self.register.entries().filter(|entry| entry.shape.oid == 0)
+        {
+            let oid = format!("SELECT to_regclass({})::oid", literal(&shape.name.quoted()));
+            if source.texts(&oid)?.is_empty()
+                && self.database.texts(&oid)? == std::slice::from_ref(destination_id)
+            {
+                statements.push(format!("DROP TABLE {}", shape.name.quoted()));
+            }
+        }
+        Ok(statements)
     }
 
     pub(super) fn is_altered(&self) -> Result<bool, Halt> {

@@ -431,14 +431,8 @@ impl Target<'_> {
             .join(", ");
         let (mut expected, mut found) = (Digest::default(), Digest::default());
         snapshot.read(shape, &list, |lines| expected.add(&lines))?;
-        self.database.run(&begin_sql())?;
-        let read = read_rows(
-            &self.database,
-            actual,
-            &quote_all(shape.columns.iter().map(|column| &column.name)),
-            |lines| found.add(&lines),
-        );
-        self.database.run("ROLLBACK").and(read)?;
+        let list = quote_all(shape.columns.iter().map(|column| &column.name));
+        self.transact(|database| read_rows(database, actual, &list, |lines| found.add(&lines)))?;
         Ok((found != expected).then(|| {
             let (job, rows) = (
                 &self.database.cx.task.name,

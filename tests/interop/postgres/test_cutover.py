@@ -1,0 +1,104 @@
+"""After `ottla job cutover`, the target behaves as its source does."""
+
+import subprocess
+import threading
+
+import servers
+from faults import job
+from replication_case import ReplicationCase
+
+from examples.stack import Failure
+
+SCHEMA = """
+    CREATE DOMAIN state AS varchar(9) DEFAULT 'new' CHECK (VALUE IN ('new', 'paid'));
+    CREATE SEQUENCE tickets START 50 INCREMENT 5;
+    CREATE TABLE customers (id serial CONSTRAINT customer_key PRIMARY KEY, mail varchar(40) NOT NULL UNIQUE,
+        tier varchar(5) DEFAULT 'basic' CHECK (tier IN ('basic', 'gold')), gone int);
+    CREATE INDEX ON customers (lower(mail)) WHERE tier IN ('basic', 'gold');
+    CREATE TABLE "my orders" (id bigint GENERATED ALWAYS AS IDENTITY (START 100), customer int REFERENCES customers,
+        state state, label text, PRIMARY KEY (id)) PARTITION BY RANGE (id);
+    CREATE TABLE all_orders PARTITION OF "my orders" DEFAULT;
+    CREATE INDEX ON "my orders" (customer);
+    CREATE FUNCTION label() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN
+    \tNEW.label = 'order ' || NEW.id; RETURN NEW; END$$;
+    CREATE TRIGGER label BEFORE INSERT ON "my orders" FOR EACH ROW EXECUTE FUNCTION label();
+    CREATE TABLE dropped (id int PRIMARY KEY);
+    INSERT INTO customers (mail) VALUES ('a'), ('b'); INSERT INTO "my orders" (customer) VALUES (1);
+    SELECT nextval('tickets');
+"""
+MIGRATION = """
+    ALTER TABLE customers DROP gone, ADD channel text NOT NULL DEFAULT 'web'; DROP TABLE dropped;
+"""
+WRITES = """
+    INSERT INTO customers (mail) VALUES ('c') RETURNING *; INSERT INTO "my orders" (customer) VALUES (3) RETURNING *;
+    SELECT nextval('tickets');
+"""
+VIOLATIONS = [
+    "INSERT INTO customers (mail) VALUES ('a')",
+    "INSERT INTO customers (mail) VALUES (NULL)",
+    "INSERT INTO customers (mail, tier) VALUES ('d', 'none')",
+    'INSERT INTO "my orders" (customer) VALUES (99)',
+    """INSERT INTO "my orders" (state) VALUES ('lost')""",
+]
+
+
+class CutoverTest(ReplicationCase):
+    def cutover(self, *options):
+        command = [self.node.program, "job", "cutover", self.name, *options, "-b", str(self.node.kafka)]
+        return subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
+
+    def test_the_printed_statements_make_a_created_target_behave_as_its_source(self):
+        self.on(self.source, SCHEMA)
+        self.catch_up()
+        self.on(self.source, MIGRATION)
+        self.catch_up()
+        listed = self.node.cli("job", "verify", self.name)
+        self.assertIn('DROP COLUMN IF EXISTS "gone"', listed)
+        self.assertIn(f'DROP TABLE "{self.name}"."dropped"', listed)
+        refused = self.cutover()
+        self.assertEqual(refused.returncode, 1, refused.stderr)
+        self.on(self.target, refused.stdout)
+        checked = self.cutover("--dry-run")
+        self.assertEqual(checked.returncode, 0, checked.stdout + checked.stderr)
+        self.assertEqual(self.on(self.target, "SELECT is_called FROM tickets"), ["f"])
+        self.assertIn("3 sequences are set. Not compared: views", self.node.cli("job", "cutover", self.name))
+        self.assertEqual(self.source.sql("SELECT slot_name FROM pg_replication_slots"), [])
+        expected = ["3,c,basic,web", "101,3,new,order 101", "55"]
+        self.assertEqual([self.on(server, WRITES) for server in (self.source, self.target)], [expected] * 2)
+        for violation in VIOLATIONS:
+            with self.assertRaisesRegex(Failure, "violates"):
+                self.on(self.target, violation)
+
+    def test_what_only_the_target_has_or_has_otherwise_is_a_difference(self):
+        self.both("CREATE TABLE t (id serial PRIMARY KEY, n int DEFAULT 1, m int)")
+        self.on(self.target, "ALTER TABLE t ALTER n SET DEFAULT 2, ALTER m TYPE bigint, ADD CHECK (m > 0)")
+        self.on(self.target, "CREATE INDEX harmless ON t (n); CREATE UNIQUE INDEX strict ON t (m)")
+        self.catch_up()
+        script = self.cutover("--dry-run").stdout
+        for statement in ("SET DEFAULT 1", "TYPE integer", "DROP CONSTRAINT", f"DROP INDEX {self.name}.strict"):
+            self.assertIn(statement, script)
+        self.assertNotIn("harmless", script)
+        self.on(self.target, script)
+        self.assertEqual(self.cutover().returncode, 0)
+
+    def test_a_source_that_is_written_keeps_its_replication(self):
+        self.both("CREATE TABLE t (id int PRIMARY KEY, n int); CREATE SEQUENCE s")
+        self.on(self.source, "INSERT INTO t VALUES (1, 0)")
+        self.catch_up()
+        for write in (f"UPDATE {self.name}.t SET n = n + 1", f"SELECT nextval('{self.name}.s')"):
+            is_done = threading.Event()
+
+            def keep_writing(write=write, is_done=is_done):
+                with servers.connect(self.source) as connection:
+                    while not is_done.wait(0.1):
+                        connection.execute(write)
+
+            writer = threading.Thread(target=keep_writing)
+            writer.start()
+            refused = self.cutover()
+            is_done.set()
+            writer.join()
+            self.assertEqual(refused.returncode, 1)
+            self.assertIn("still being written", refused.stderr)
+            self.assertEqual(job(self.node, self.name)["name"], self.name)
+        self.assertEqual(self.cutover().returncode, 0)
