@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 /// Leaves room for a schema and a table in a topic's name.
 const PREFIX_BYTES_MAX: usize = 100;
-const OPTIONS: [&str; 12] = [
+const OPTIONS: [&str; 13] = [
     "source.url",
     "source.username",
     "source.password",
@@ -17,6 +17,7 @@ const OPTIONS: [&str; 12] = [
     "target.password",
     "tables",
     "tables.exclude",
+    "tables.append-only",
     "topic.prefix",
     "existing-rows",
     "snapshot.mode",
@@ -35,6 +36,8 @@ pub struct Replication {
     pub tables: Vec<TablePattern>,
     /// The tables that it leaves out.
     pub excluded: Vec<TablePattern>,
+    /// The tables that need no replica identity, because they only get insertions.
+    pub append_only: Vec<TablePattern>,
     /// Whether it replaces rows that it has not written.
     pub replaces_rows: bool,
     /// Whether it copies the rows that exist at its start.
@@ -137,6 +140,7 @@ impl Replication {
             topic_prefix: options.get("topic.prefix").copied().map(prefix).transpose()?,
             tables: options.get("tables").map_or_else(|| TablePattern::parse_list("*.*"), patterns)?,
             excluded: options.get("tables.exclude").map_or(Ok(Vec::new()), patterns)?,
+            append_only: options.get("tables.append-only").map_or(Ok(Vec::new()), patterns)?,
             replaces_rows: choice("existing-rows", ["refuse", "replace"])?,
             copies_rows: !choice("snapshot.mode", ["initial", "no_data"])?,
             needs_guard: !choice("source.guard", ["required", "optional"])?,

@@ -234,6 +234,12 @@ impl Manager<'_> {
         self.check_ca_options(
             [&options.source].into_iter().chain(&options.target).map(|login| ("url", &*login.url)),
         )?;
+        if !options.append_only.is_empty() && self.cluster.level()? < jobs::REVISION_LEVEL {
+            return Err(Error::new(format!(
+                "'tables.append-only' needs ottla.version {}: {FINALIZE}",
+                jobs::REVISION_LEVEL
+            )));
+        }
         let (old, others): (Vec<_>, Vec<_>) = self.find(None)?.into_iter().partition(|job| job.name == name);
         let done = match old.first() {
             None => "created",

@@ -66,8 +66,8 @@ def with_options(options: Mapping[str, object]) -> str:
 
 
 def replication(name: str, source: Address, target: Address, query: str = "") -> str:
-    """The statement that replicates all tables to the target and to topics."""
-    options = {"topic.prefix": name}
+    """The statement that replicates all tables to the target and to topics. Those without a key only get inserts."""
+    options = {"topic.prefix": name, "tables.append-only": "*.*"}
     for side, address in (("source", source), ("target", target)):
         login = LOGIN | {"url": f"postgresql://{address}/postgres{query}"}
         options |= {f"{side}.{key}": value for key, value in login.items()}

@@ -79,6 +79,8 @@ class LimitTest(ReplicationCase):
         self.assertEqual(self.on(self.target, "TABLE t"), ["1,abcdefgh"])
 
     def test_a_table_is_not_published_if_it_loses_its_key_while_the_job_waits_for_its_lock(self):
+        self.on(self.source, "CREATE TABLE other (id int PRIMARY KEY)")
+        self.catch_up()
         self.on(self.source, "CREATE TABLE t (id int, n int); INSERT INTO t VALUES (1, 1)")
         self.catch_up()
         self.node.cli("job", "pause", self.name)
@@ -447,6 +449,16 @@ class Version18Test(ReplicationCase):
             server.sql("ALTER USER shop SET transaction_timeout = '2s'")
             self.addCleanup(server.sql, "ALTER USER shop RESET transaction_timeout")
         self.assert_equal_everywhere()
+
+    def test_an_idle_slot_that_is_invalidated_names_the_timeout(self):
+        self.both("CREATE TABLE t (id int PRIMARY KEY)")
+        self.catch_up()
+        self.node.cli("job", "pause", self.name)
+        self.source.sql("ALTER SYSTEM SET idle_replication_slot_timeout = '1s'; SELECT pg_reload_conf()")
+        self.addCleanup(self.source.sql, "ALTER SYSTEM RESET idle_replication_slot_timeout; SELECT pg_reload_conf()")
+        invalid = "CHECKPOINT; SELECT 1 FROM pg_replication_slots WHERE invalidation_reason IS NOT NULL"
+        wait_for("the invalidation", lambda: self.source.sql(invalid))
+        self.assertIn("idle_replication_slot_timeout", self.refusal("job", "resume", self.name))
 
     def test_publications_from_before_an_upgrade_get_the_generated_columns(self):
         self.on(self.source, "CREATE TABLE t (id int, twice int GENERATED ALWAYS AS (2 * id) STORED)")

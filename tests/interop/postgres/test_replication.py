@@ -1,6 +1,7 @@
 """What an operator of a replication sees and does: its checks, its waits, and its commands."""
 
 import json
+import re
 import subprocess
 
 import servers
@@ -32,6 +33,27 @@ class OperatorTest(ReplicationCase):
         self.node.cli("job", "delete", self.name)
         left = "SELECT slot_name FROM pg_replication_slots UNION SELECT pubname FROM pg_publication"
         self.assertEqual(self.source.sql(left), [])
+
+    def test_a_table_without_a_key_has_to_be_declared_append_only(self):
+        self.on(self.source, "CREATE TABLE log (n int); INSERT INTO log VALUES (1)")
+        self.assertIn(f"deletions of {self.name}.log cannot be replicated", self.refusal("sql", self.statement()))
+        self.node.cli("sql", "--wait", self.statement("CREATE OR REPLACE", **{"tables.append-only": "*.log"}))
+        self.assertEqual(self.on(self.target, "TABLE log"), ["1"])
+        self.assertEqual(job(self.node, self.name)["warnings"], [])
+
+    def test_the_start_names_the_grants_for_a_guard_of_a_managed_service_and_for_a_loaded_schema(self):
+        self.both("CREATE TABLE t (id int PRIMARY KEY)")
+        servers.guard(self.source)
+        self.addCleanup(self.source.sql, "DROP SCHEMA _ottla_guard CASCADE; DROP ROLE manager")
+        self.source.sql("CREATE ROLE manager; ALTER FUNCTION _ottla_guard.unpublish OWNER TO manager")
+        self.target.sql(f"REVOKE CREATE ON SCHEMA {self.name} FROM shop")
+        said = self.refusal("sql", self.statement(**GUARDED))
+        for server in (self.source, self.target):
+            server.sql(re.search(f"{server.address}/postgres needs (GRANT .*? TO [\\w\"]+)", said)[1])
+        self.node.cli("job", "resume", self.name)
+        self.catch_up()
+        self.node.cli("job", "pause", self.name)
+        self.on(self.source, "ALTER TABLE t DROP CONSTRAINT t_pkey; UPDATE t SET id = 2")
 
     def test_a_rejected_change_blocks_until_it_is_skipped_and_verify_finds_the_gap(self):
         self.both("CREATE TABLE t (id int PRIMARY KEY, n int)")

@@ -5,7 +5,7 @@ use super::halt::Halt;
 use super::shape::{Catalog, Name, Shape, UserType};
 use crate::connector::postgres::quoting::{HAS_IDENTITY, joined, literal};
 use sql::TablePattern;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 /// The most tables and partitions in a replication.
 const TABLES_MAX: usize = 10_000;
@@ -126,6 +126,14 @@ pub(super) fn selection(tables: &[TablePattern], excluded: &[TablePattern]) -> S
          UNION SELECT c.oid FROM {CLASSES} JOIN pg_inherits ON inhrelid = c.oid JOIN chosen ON id = inhparent
          WHERE relispartition AND NOT {excluded}"
     )
+}
+
+/// The oids of the tables and partitions that are declared to get only insertions.
+pub(super) fn append_only(source: &Database<'_>) -> Result<HashSet<u32>, Halt> {
+    let chosen = selection(&source.cx.options.append_only, &[]);
+    source
+        .json(&format!("WITH RECURSIVE chosen(id) AS ({chosen}) SELECT id::int8 FROM chosen"))
+        .map(HashSet::from_iter)
 }
 
 /// A query for the places of the patterns that select nothing.

@@ -69,7 +69,10 @@ fn check<'a>(cx: &'a Context<'a>) -> Result<(), Halt> {
             missing.push(format!("{} needs the names of its standbys instead of * in synchronous_standby_names, or its commits may wait for this job", source.subject));
         }
         if cx.options.needs_guard && !source.holds(&format!("{IS_GUARDED} OR {CAN_GUARD}"))? {
-            missing.push(format!("{} {UNGUARDED}: {}", source.subject, guard::remedy(GUARD_OPTION)));
+            missing.push(match source.texts(guard::MISSING_GRANT)?.pop() {
+                Some(grant) => format!("{} needs {grant}, so that the event trigger ottla_guard may alter the job's publications", source.subject),
+                None => format!("{} {UNGUARDED}: {}", source.subject, guard::remedy(GUARD_OPTION)),
+            });
         }
         let all = catalog::read(&source, &catalog::selection(&cx.options.tables, &cx.options.excluded))?;
         if all.is_empty() {
@@ -81,6 +84,7 @@ fn check<'a>(cx: &'a Context<'a>) -> Result<(), Halt> {
             &cx.source.server.user,
             tables.values().filter(|shape| shape.is_leaf()),
         ));
+        missing.extend(without_identity(&source, &tables)?);
         missing.extend(
             cx.options.topic_prefix.as_ref().and_then(|prefix| topics::check_names(prefix, &tables).err()),
         );
@@ -124,22 +128,34 @@ fn unmet(database: &Database<'_>, server: &Server, all: &[(&str, &str)]) -> Resu
     Ok(missing)
 }
 
+/// The first of some tables, if there are any.
+fn names<'a>(mut tables: impl Iterator<Item = &'a Shape>) -> Option<String> {
+    let first = joined(tables.by_ref().take(TABLES_SHOWN).map(|shape| shape.name.to_string()), ", ");
+    match tables.count() {
+        0 => Some(first).filter(|names| !names.is_empty()),
+        more => Some(format!("{first} and {more} more")),
+    }
+}
+
+/// The copy of such a table would keep its deleted rows. Until the option that accepts that can be stored, the job only warns.
+fn without_identity(source: &Database<'_>, tables: &Catalog) -> Result<Option<String>, Halt> {
+    let append_only = catalog::append_only(source)?;
+    let lacks = |shape: &&Shape| shape.is_leaf() && !shape.has_identity && !append_only.contains(&shape.oid);
+    Ok(names(tables.values().filter(lacks)).filter(|_| source.cx.task.level >= jobs::REVISION_LEVEL).map(|names| {
+        format!(
+            "the updates and deletions of {names} cannot be replicated without a replica identity: add a primary key, \
+             run ALTER TABLE … REPLICA IDENTITY FULL, or name the table in 'tables.append-only' or 'tables.exclude'"
+        )
+    }))
+}
+
 /// What a user lacks for some tables.
 fn denied<'a>(
     database: &Database<'_>,
     user: &str,
     tables: impl Iterator<Item = &'a Shape> + Clone,
 ) -> Vec<String> {
-    let list = |has: fn(&Shape) -> bool| {
-        let names =
-            Vec::from_iter(tables.clone().filter(|shape| !has(shape)).map(|shape| shape.name.to_string()));
-        let rest = if names.len() > TABLES_SHOWN {
-            format!(" and {} more", names.len() - TABLES_SHOWN)
-        } else {
-            String::new()
-        };
-        (!names.is_empty()).then(|| joined(names.into_iter().take(TABLES_SHOWN), ", ") + &rest)
-    };
+    let list = |has: fn(&Shape) -> bool| names(tables.clone().filter(|shape| !has(shape)));
     let (subject, role) = (&database.subject, quote(user));
     let foreign = list(|shape| shape.is_owned).map(|names| {
         format!("in {subject}, {user} does not own {names}: run GRANT OWNER_ROLE TO {role}, or ALTER TABLE … OWNER TO {role}")
@@ -160,8 +176,16 @@ fn check_target(target: &Database<'_>, user: &str, tables: &Catalog) -> Result<V
     target.run(&format!("ROLLBACK; BEGIN; {}", settings("SET LOCAL")))?;
     let existing = catalog::read(target, &catalog::named(tables.keys()))?;
     missing.extend(denied(target, user, existing.values()));
-    let schemas =
-        BTreeSet::from_iter(tables.keys().filter(|name| !existing.contains_key(name)).map(|name| &name.0));
+    // Existing tables need it too, for new partitions and keys.
+    let types = tables.values().flat_map(|shape| &shape.types).filter(|own| own.definition.is_some());
+    let mut schemas = BTreeSet::from_iter(tables.keys().map(|name| &name.0));
+    for own in types {
+        if !schemas.contains(&own.schema)
+            && target.holds(&format!("to_regtype({}) IS NULL", literal(&own.name)))?
+        {
+            schemas.insert(&own.schema);
+        }
+    }
     for schema in schemas {
         let is_denied = format!(
             "NOT has_schema_privilege(oid, 'CREATE') FROM pg_namespace WHERE nspname = {}",

@@ -110,8 +110,10 @@ impl<'a> Source<'a> {
     fn read_survey(&self, lsn: u64, millis: i64) -> Result<Survey, Halt> {
         let (options, fingerprint) = (&self.0.cx.options, self.0.text(FINGERPRINT)?);
         let mut catalog = catalog::read(&self.0, &catalog::selection(&options.tables, &options.excluded))?;
-        let mut warnings =
-            Vec::from_iter(catalog.values().filter_map(|shape| omission(shape, &options.source.user)));
+        let append_only = catalog::append_only(&self.0)?;
+        let omission =
+            |shape: &Shape| omission(shape, &options.source.user, append_only.contains(&shape.oid));
+        let mut warnings = Vec::from_iter(catalog.values().filter_map(omission));
         let is_usable = |shape: &Shape| {
             shape.unsupported.is_none()
                 && (shape.is_owned || !shape.is_leaf() || shape.published[0].is_some())
@@ -252,7 +254,7 @@ fn is_about_shape(code: &str) -> bool {
 }
 
 /// What a replication leaves out of a table.
-fn omission(shape: &Shape, user: &str) -> Option<Warning> {
+fn omission(shape: &Shape, user: &str, is_append_only: bool) -> Option<Warning> {
     let (name, quoted) = (&shape.name, shape.name.quoted());
     let (cause, remedy) = if let Some(why) = &shape.unsupported {
         (format!("{name} {why}, so it is not replicated"), "Add it to 'tables.exclude'".to_owned())
@@ -262,7 +264,7 @@ fn omission(shape: &Shape, user: &str) -> Option<Warning> {
         let remedy =
             format!("Run ALTER TABLE {quoted} OWNER TO {}, or add it to 'tables.exclude'", quote(user));
         (format!("{name} cannot be published, because {user} does not own it"), remedy)
-    } else if !shape.has_identity {
+    } else if !shape.has_identity && !is_append_only {
         let remedy = match (shape.key.is_empty(), shape.columns.iter().any(|column| column.is_virtual)) {
             (false, _) => format!("Run ALTER TABLE {quoted} REPLICA IDENTITY DEFAULT"),
             (true, false) => format!(

@@ -16,8 +16,15 @@ use std::time::Duration;
 /// Whether a job can become a synchronous standby, so that the application's commits wait for it.
 pub(crate) const IS_SYNCHRONOUS: &str = "strpos(current_setting('synchronous_standby_names'), '*') > 0";
 /// Whether the event trigger fires for the application's DDL.
-pub(crate) const IS_GUARDED: &str =
+const IS_ENABLED: &str =
     "EXISTS (SELECT FROM pg_event_trigger WHERE evtname = 'ottla_guard' AND evtenabled IN ('A', 'O'))";
+/// Whether it also may alter the user's publications. A managed service lets a role create it that is no superuser.
+pub(crate) const IS_GUARDED: &str = "EXISTS (SELECT FROM pg_event_trigger JOIN pg_proc p ON p.oid = evtfoid
+    WHERE evtname = 'ottla_guard' AND evtenabled IN ('A', 'O') AND pg_has_role(proowner, current_user, 'USAGE'))";
+/// A query for the statement that gives its owner that right, if it lacks it.
+pub(crate) const MISSING_GRANT: &str = "
+    SELECT format('GRANT %I TO %s', current_user, proowner::regrole) FROM pg_event_trigger JOIN pg_proc p ON p.oid = evtfoid
+    WHERE evtname = 'ottla_guard' AND NOT pg_has_role(proowner, current_user, 'USAGE')";
 /// Whether a job would create it.
 pub(crate) const CAN_GUARD: &str = "current_setting('is_superuser')::bool AND NOT EXISTS (SELECT FROM pg_event_trigger WHERE evtname = 'ottla_guard')";
 /// The publications in which replications and `postgres-cdc` have updates.
@@ -57,11 +64,11 @@ impl Risks {
     }
 }
 
-pub(crate) const UNGUARDED: &str = "lacks the event trigger ottla_guard, so the application's updates can fail if a migration removes a table's key";
+pub(crate) const UNGUARDED: &str = "lacks a working event trigger ottla_guard, so the application's updates can fail if a migration removes a table's key";
 
 pub(crate) fn remedy(option: &str) -> String {
     format!(
-        "run the output of `ottla job guard` there as a superuser, or accept the risk with {option} = 'optional'"
+        "run the output of `ottla job guard` there as a superuser or as a role that is granted the job's user, or accept the risk with {option} = 'optional'"
     )
 }
 
@@ -164,7 +171,7 @@ BEGIN
   EXCEPTION WHEN OTHERS THEN
     RETURN;
   END;
-  IF {IS_GUARDED}
+  IF {IS_ENABLED}
     AND EXISTS (SELECT FROM pg_index JOIN pg_class c ON c.oid = indrelid
       JOIN pg_publication_rel ON prrelid = c.oid OR prrelid IN (SELECT pg_partition_ancestors(c.oid))
       JOIN pg_publication p ON p.oid = prpubid

@@ -268,12 +268,15 @@ impl Session {
     /// Where the changes of a slot begin, or why it lacks some from a position on.
     pub(crate) fn check_slot(&mut self, slot: &str, position: u64) -> Result<Result<u64, String>, Stop> {
         let sql = format!(
-            "SELECT confirmed_flush_lsn, wal_status, pg_current_wal_flush_lsn() FROM pg_replication_slots WHERE slot_name = {}",
+            "SELECT confirmed_flush_lsn, coalesce(to_jsonb(s) ->> 'invalidation_reason', wal_status), pg_current_wal_flush_lsn()
+             FROM pg_replication_slots s WHERE slot_name = {}",
             literal(slot)
         );
         Ok(match self.row(&sql)? {
             None => Err(format!("its replication slot {slot} is gone, so changes are lost")),
-            Some([_, status, _]) if status == "lost" => Err(format!("PostgreSQL has removed WAL that the slot {slot} needs (max_slot_wal_keep_size)")),
+            Some([_, status, _]) if status == "lost" || status == "wal_removed" => Err(format!("PostgreSQL has removed WAL that the slot {slot} needs (max_slot_wal_keep_size)")),
+            Some([_, status, _]) if status == "idle_timeout" => Err(format!("PostgreSQL has invalidated the unused slot {slot} (idle_replication_slot_timeout)")),
+            Some([_, reason, _]) if !["", "reserved", "extended", "unreserved"].contains(&&*reason) => Err(format!("PostgreSQL has invalidated the slot {slot} ({reason})")),
             Some([_, _, end]) if parse_lsn(&end).is_ok_and(|end| end < position) => Err(RESTORED.to_owned()),
             Some([confirmed, ..]) => parse_lsn(&confirmed).ok().filter(|lsn| *lsn <= position)
                 .ok_or_else(|| format!("another client has consumed changes from the slot {slot}, or the job's position is outdated, as after a restore from a backup or a return to an earlier target")),
