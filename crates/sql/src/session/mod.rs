@@ -138,9 +138,6 @@ impl Session {
         statement.qualify(self.database.as_deref(), &|name| self.relations.contains_key(name))?;
         self.warnings.extend(statement.warnings);
         match statement.kind {
-            Kind::Write(write, if_exists) if !self.has_cluster => {
-                return self.preview(&write, (if_exists, statement.text), context);
-            }
             Kind::Create { name, if_exists: if_exists @ (IfExists::Fail | IfExists::Keep), .. }
                 if self.relations.contains_key(&name.value) =>
             {
@@ -199,12 +196,7 @@ impl Session {
             Kind::Replicate { name, if_exists, options } => {
                 return self.replication((&name, statement.text), if_exists, &options).map(Outcome::Job);
             }
-            Kind::Write(write, if_exists) => {
-                let context = context.map(|(catalog, _)| (catalog, Mode::Follow));
-                return self.plan(context, |session, planner| {
-                    session.job(planner, (&write, statement.text), if_exists).map(Outcome::Job)
-                });
-            }
+            Kind::Write(write, if_exists) => return self.write(&write, (if_exists, statement.text), context),
         }
         Ok(Outcome::Defined)
     }
@@ -253,13 +245,19 @@ impl Session {
         Ok(listing(&["name"], names.into_iter().map(|name| vec![name])))
     }
 
-    /// The statement of a job, without a cluster.
-    fn preview(
+    /// The statement of a job. Without a cluster it is a query.
+    fn write(
         &mut self,
-        Write { target, created, query, .. }: &Write,
+        write @ Write { target, created, query, .. }: &Write,
         (if_exists, text): (IfExists, String),
         context: Context<'_>,
     ) -> Result<Outcome> {
+        if self.has_cluster {
+            let context = context.map(|(catalog, _)| (catalog, Mode::Follow));
+            return self.plan(context, |session, planner| {
+                session.job(planner, (write, text), if_exists).map(Outcome::Job)
+            });
+        }
         let mut query = query.clone();
         if created.is_some() {
             match (self.defines(&target.value), if_exists) {
