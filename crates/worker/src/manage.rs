@@ -125,10 +125,10 @@ impl Manager<'_> {
     ) -> Result<()> {
         self.require_changes()?;
         let old = self.find(Some(&name))?.pop();
-        if let Some(before) =
-            old.as_ref().filter(|_| !self.rebuilds).map(|old| self::definition(&old.definition))
+        if let Some(old) = old.as_ref().filter(|_| !self.rebuilds)
+            && let Ok(before) = self::definition(&old.definition)
         {
-            before.iter().for_each(|before| replacement::keep_columns(&mut definition, before));
+            replacement::keep_columns(&mut definition, &before);
         }
         let job = definition.plan(&secrets)?;
         self.choose_format(&job, &mut definition)?;
