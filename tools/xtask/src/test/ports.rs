@@ -1,6 +1,6 @@
 //! Loopback ports that stay free while their node is down.
 
-use std::net::{TcpListener, UdpSocket};
+use std::net::{TcpStream, UdpSocket};
 use std::ops::Range;
 
 /// Below the ports that the system uses for outgoing connections.
@@ -16,10 +16,11 @@ pub(super) fn free_address() -> Result<String, String> {
     Ok(free_addresses(1)?.remove(0))
 }
 
-/// The lock is a UDP socket with the same port on another loopback address.
+/// The lock is a UDP socket with the same port on another loopback address. The check does not listen on the port: a process
+/// that another thread is starting would hold that socket until it executes its program.
 fn reserve(port: u16) -> Option<String> {
-    let lock = UdpSocket::bind(("127.0.0.254", port)).ok()?;
-    let address = TcpListener::bind(("127.0.0.1", port)).ok()?.local_addr().ok()?;
+    let (lock, address) = (UdpSocket::bind(("127.0.0.254", port)).ok()?, format!("127.0.0.1:{port}"));
+    TcpStream::connect(&address).err()?;
     std::mem::forget(lock);
-    Some(address.to_string())
+    Some(address)
 }
