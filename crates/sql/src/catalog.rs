@@ -34,7 +34,7 @@ pub enum Topic {
     },
     /// A [declaration](crate::Table::declaration).
     Declared(String),
-    /// The declaration and the Avro schema that a topic had when a job was created. Its records may have changed since.
+    /// The declaration and the Avro schema that a job reads a topic with. Later records may contradict them.
     Pinned(String, Option<i32>),
 }
 

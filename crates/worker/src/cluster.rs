@@ -18,6 +18,8 @@ use std::time::Duration;
 use tokio::io::AsyncWriteExt as _;
 use tokio::runtime::Runtime;
 
+/// The remedy when the level of the cluster is too low.
+pub(crate) const FINALIZE: &str = "run `ottla cluster upgrade --finalize`";
 /// An offset for each partition of a topic.
 pub(crate) type Offsets = BTreeMap<i32, i64>;
 

@@ -1,6 +1,6 @@
 //! What statements do to jobs: creates the target of a new one, replaces, drops,  lists, and waits for them.
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, FINALIZE};
 use crate::format::Encoder;
 use crate::goal::Goal;
 use crate::parent::Parent;
@@ -18,7 +18,6 @@ const POLL: Duration = Duration::from_millis(50);
 /// How long a statement waits for its job to run, unless it waits for the input too.
 const START_TIMEOUT: Duration = Duration::from_secs(10);
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(20);
-pub(crate) const FINALIZE: &str = "run `ottla cluster upgrade --finalize`";
 
 pub(crate) struct Manager<'a> {
     pub(crate) cluster: &'a Cluster,
@@ -230,15 +229,12 @@ impl Manager<'_> {
         options: &Replication,
     ) -> Result<()> {
         self.require_changes()?;
-        self.require_level_10("a replication")?;
+        self.require_level(jobs::REPLICATION_LEVEL, "a replication")?;
         self.check_ca_options(
             [&options.source].into_iter().chain(&options.target).map(|login| ("url", &*login.url)),
         )?;
-        if !options.append_only.is_empty() && self.cluster.level()? < jobs::REVISION_LEVEL {
-            return Err(Error::new(format!(
-                "'tables.append-only' needs ottla.version {}: {FINALIZE}",
-                jobs::REVISION_LEVEL
-            )));
+        if !options.append_only.is_empty() {
+            self.require_level(jobs::REVISION_LEVEL, "'tables.append-only'")?;
         }
         let (old, others): (Vec<_>, Vec<_>) = self.find(None)?.into_iter().partition(|job| job.name == name);
         let done = match old.first() {
@@ -288,12 +284,9 @@ impl Manager<'_> {
         old.first().map_or(Ok(()), |old| self.await_release(old))
     }
 
-    fn require_level_10(&self, what: &str) -> Result<()> {
-        if self.cluster.level()? < jobs::REPLICATION_LEVEL {
-            return Err(Error::new(format!(
-                "{what} needs ottla.version {}: {FINALIZE}",
-                jobs::REPLICATION_LEVEL
-            )));
+    fn require_level(&self, level: i16, what: &str) -> Result<()> {
+        if self.cluster.level()? < level {
+            return Err(Error::new(format!("{what} needs ottla.version {level}: {FINALIZE}")));
         }
         Ok(())
     }
@@ -314,13 +307,7 @@ impl Manager<'_> {
                 || key.ends_with(".sslrootcert")
                 || (key == "url" && value.contains("sslrootcert="))
         };
-        if options.any(names_ca) && self.cluster.level()? < jobs::CA_FILE_LEVEL {
-            return Err(Error::new(format!(
-                "a CA file needs ottla.version {}: {FINALIZE}",
-                jobs::CA_FILE_LEVEL
-            )));
-        }
-        Ok(())
+        if options.any(names_ca) { self.require_level(jobs::CA_FILE_LEVEL, "a CA file") } else { Ok(()) }
     }
 
     /// Until the level is finalized, a job can fail over to an earlier release, which has to read its definition and its state.
@@ -329,7 +316,7 @@ impl Manager<'_> {
             table.connector.level_10_options().iter().find(|key| table.options.contains_key(**key))
         };
         if let Some(key) = job.inputs().chain([&job.target]).find_map(new_option) {
-            self.require_level_10(&format!("the option '{key}'"))?;
+            self.require_level(jobs::REPLICATION_LEVEL, &format!("the option '{key}'"))?;
         }
         let options = job.inputs().chain([&job.target]).flat_map(|table| &table.options);
         self.check_ca_options(options.map(|(key, value)| (&**key, &**value)))?;

@@ -134,8 +134,8 @@ impl<'a> Pipeline<'a> {
         self.inputs.iter().map(|input| &input.table).collect()
     }
 
-    /// Begins to follow its topics, at `progress` or where their options say. The user has not chosen the delay of a default
-    /// watermark, so that begins only after the records that exist already.
+    /// Begins to follow its topics, at `progress` or where their options say. A default watermark does not advance
+    /// until the initial backlog is read, because the user has not chosen its delay.
     pub(crate) fn open_streams<'c>(
         &mut self,
         cluster: &'c Cluster,

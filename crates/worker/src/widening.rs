@@ -1,7 +1,7 @@
 //! Notices the records that contradict the inferred columns of a table, and proposes wider ones.
 
 use crate::format::Schemas;
-use crate::format::infer::Miss;
+use crate::format::infer::Mismatch;
 use crate::inputs::Input;
 use crate::record::Record;
 use crate::stop::Stop;
@@ -31,13 +31,13 @@ impl<'a> Widener<'a> {
         (records, is_decoded): (&[Record], bool),
         schemas: &Schemas<'_>,
     ) -> Result<(), Stop> {
-        let miss = match (is_decoded, decoder.take_omission()) {
+        let mismatch = match (is_decoded, decoder.take_omission()) {
             _ if table.is_declared || table.envelope().is_some() => return Ok(()),
-            (false, _) => Miss::Misfit,
-            (true, true) => Miss::Omission,
+            (false, _) => Mismatch::Undecodable,
+            (true, true) => Mismatch::Lossy,
             (true, false) => return Ok(()),
         };
-        let wider = table.with_columns(decoder.widened(records, schemas, miss));
+        let wider = table.with_columns(decoder.widened(records, schemas, mismatch));
         let declaration = wider.declaration();
         if wider.fields() == table.fields() || self.declined.contains(&declaration) {
             return Ok(());

@@ -81,6 +81,18 @@ class CutoverTest(ReplicationCase):
         self.on(self.target, script)
         self.assertEqual(self.cutover().returncode, 0)
 
+    def test_the_printed_statements_keep_a_column_that_the_source_never_had(self):
+        self.both("CREATE TABLE t (id int PRIMARY KEY)")
+        self.on(self.target, 'ALTER TABLE t ADD "my\nnote" text')
+        self.on(self.source, "INSERT INTO t VALUES (1)")
+        self.catch_up()
+        self.on(self.target, """UPDATE t SET "my\nnote" = 'kept'""")
+        self.on(self.target, self.cutover("--dry-run").stdout)
+        self.assertEqual(self.on(self.target, "SELECT * FROM t"), ["1,kept"])
+        refused = self.cutover()
+        self.assertEqual(refused.returncode, 1)
+        self.assertIn("Only the target has this column", refused.stdout)
+
     def test_a_source_that_is_written_keeps_its_replication(self):
         self.both("CREATE TABLE t (id int PRIMARY KEY, n int); CREATE SEQUENCE s")
         self.on(self.source, "INSERT INTO t VALUES (1, 0)")

@@ -1,7 +1,7 @@
 //! Decodes records into the columns that a source of a query needs: those of the value, of the key, and the hidden ones.
 
 use super::columns::{self, map};
-use super::infer::{self, Miss};
+use super::infer::{self, Mismatch};
 use super::interface::{Context, Finding, Format};
 use super::list;
 use super::raw::text;
@@ -63,7 +63,7 @@ impl Decoder {
         })
     }
 
-    /// Reports the fields that the sample of an inferred table lacks, where the query would get them.
+    /// Notices the fields that the columns of an inferred table lack, where the query would get them.
     pub(crate) fn wanting(self, wanted: Wanted) -> Self {
         Self { wanted, ..self }
     }
@@ -99,11 +99,16 @@ impl Decoder {
     }
 
     /// The columns of its inferred table, widened as far as the query needs that for some records.
-    pub(crate) fn widened(&self, records: &[Record], schemas: &Schemas<'_>, miss: Miss) -> Vec<Field> {
+    pub(crate) fn widened(
+        &self,
+        records: &[Record],
+        schemas: &Schemas<'_>,
+        mismatch: Mismatch,
+    ) -> Vec<Field> {
         let inserted = records.iter().filter(|record| record.is_insert && record.value.is_some());
         let mut seen = infer::seen(inserted, self.table.value.reader_id, schemas);
         seen.retain(|field| self.reads_all() || self.fields.iter().any(|own| own.name() == field.name()));
-        infer::widened(self.table.fields(), &seen, miss)
+        infer::widened(self.table.fields(), &seen, mismatch)
     }
 
     fn reads_all(&self) -> bool {

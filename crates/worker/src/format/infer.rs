@@ -54,46 +54,49 @@ pub(super) fn seen<'r>(
 
 /// What records have shown to be wrong about inferred columns.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Miss {
+pub(crate) enum Mismatch {
     /// A value cannot be read as its type.
-    Misfit,
+    Undecodable,
     /// All can be read, but fields or digits would be lost.
-    Omission,
+    Lossy,
 }
 
-/// Columns that take the values of `seen` too. After a misfit they gain no field, and otherwise no type changes without need.
-pub(crate) fn widened(known: &[FieldRef], seen: &[Field], miss: Miss) -> Vec<Field> {
+/// Columns that take the values of `seen` too. An undecodable value only widens types. A lossy one adds
+/// fields too, but changes no type to text or to another integer, since all values can be read.
+pub(crate) fn widened(known: &[FieldRef], seen: &[Field], mismatch: Mismatch) -> Vec<Field> {
     let other = |name: &str| seen.iter().find(|field| field.name() == name);
     let own = known.iter().map(|field| {
         let of = field.data_type();
         Field::new(
             field.name(),
-            other(field.name()).map_or(of.clone(), |it| widen(of, it.data_type(), miss)),
+            other(field.name()).map_or(of.clone(), |it| widen(of, it.data_type(), mismatch)),
             true,
         )
     });
     // A field that has only been null has no type yet.
     let is_new = |field: &&Field| {
-        miss == Miss::Omission
+        mismatch == Mismatch::Lossy
             && !field.data_type().is_null()
             && known.iter().all(|own| own.name() != field.name())
     };
     settled(own.chain(seen.iter().filter(is_new).cloned()).collect())
 }
 
-pub(super) fn widen(known: &DataType, seen: &DataType, miss: Miss) -> DataType {
+pub(super) fn widen(known: &DataType, seen: &DataType, mismatch: Mismatch) -> DataType {
     match (known, seen, types::map_value(known), types::map_value(seen)) {
         (DataType::Struct(known), DataType::Struct(seen), ..) => {
             let seen = Vec::from_iter(seen.iter().map(|field| Field::clone(field)));
-            DataType::Struct(widened(known, &seen, miss).into())
+            DataType::Struct(widened(known, &seen, mismatch).into())
         }
         (DataType::List(known), DataType::List(seen), ..) => {
-            types::array(widen(known.data_type(), seen.data_type(), miss))
+            types::array(widen(known.data_type(), seen.data_type(), mismatch))
         }
-        (.., Some(known), Some(seen)) => types::map(widen(known, seen, miss)),
+        (.., Some(known), Some(seen)) => types::map(widen(known, seen, mismatch)),
         (_, DataType::Struct(_), Some(_), _) => known.clone(),
         _ => Some(merge(known, seen))
-            .filter(|wider| miss == Miss::Misfit || !(*wider == DataType::Utf8 || wider.is_integer()))
+            .filter(|wider| {
+                mismatch == Mismatch::Undecodable || !(*wider == DataType::Utf8 || wider.is_integer())
+            })
             .unwrap_or_else(|| known.clone()),
     }
 }

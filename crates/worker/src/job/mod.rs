@@ -185,7 +185,7 @@ impl<'a> Start<'a> {
     }
 
     fn widener(&self, checkpoint: &Checkpoint) -> Widener<'a> {
-        let own = widening::Running {
+        let own = widening::JobWidener {
             task: self.task,
             cluster: self.cluster,
             definition: self.definition.clone(),

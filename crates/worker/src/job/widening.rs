@@ -3,7 +3,7 @@
 //! Nothing of the contradicting record is committed, so the next worker reads it again.
 
 use crate::cluster::Cluster;
-use crate::format::infer::{self, Miss};
+use crate::format::infer::{self, Mismatch};
 use crate::manage;
 use crate::stop::Stop;
 use arrow::datatypes::Field;
@@ -11,8 +11,8 @@ use jobs::protocol::Task;
 use jobs::{Action, AlterSqlJobRequest, REVISION_LEVEL};
 use sql::{Definition, Job, Secrets, Table, Widening};
 
-/// The job as it runs.
-pub(super) struct Running<'a> {
+/// What a job needs to replace itself.
+pub(super) struct JobWidener<'a> {
     pub(super) task: &'a Task,
     pub(super) cluster: &'a Cluster,
     pub(super) definition: Definition,
@@ -21,7 +21,7 @@ pub(super) struct Running<'a> {
     pub(super) has_rejected: bool,
 }
 
-impl Running<'_> {
+impl JobWidener<'_> {
     /// Returns only if the query cannot use the wider columns. Then a value that does not fit is a bad record.
     pub(super) fn widen(&self, table: &Table, inferred: Table) -> Result<(), Stop> {
         let wider = self.declared_by_writer(table)?.unwrap_or(inferred);
@@ -51,7 +51,7 @@ impl Running<'_> {
             return Err(Stop::Retry(format!(
                 "{} has a record that needs wider columns, for which the job needs ottla.version {REVISION_LEVEL}: {}",
                 table.topic,
-                manage::FINALIZE
+                crate::cluster::FINALIZE
             )));
         }
         if converts {
@@ -69,8 +69,9 @@ impl Running<'_> {
         let Some(output) = self.cluster.ask(jobs::outputs)?.remove(&table.topic) else { return Ok(None) };
         let declared = sql::published(&table.name, &output.declaration)?;
         let declared = Vec::from_iter(declared.fields().iter().map(|field| Field::clone(field)));
-        let widen = |table: Table, miss| table.with_columns(infer::widened(table.fields(), &declared, miss));
-        Ok(Some([Miss::Misfit, Miss::Omission].into_iter().fold(table.clone(), widen)))
+        let widen =
+            |table: Table, mismatch| table.with_columns(infer::widened(table.fields(), &declared, mismatch));
+        Ok(Some([Mismatch::Undecodable, Mismatch::Lossy].into_iter().fold(table.clone(), widen)))
     }
 
     fn replace(&self, job: &Job, definition: &Definition) -> Result<(), Stop> {

@@ -16,6 +16,7 @@ use super::topics::Topics;
 use super::verify::{Report, Verification};
 use super::{catalog, monitor, preflight};
 use crate::clock;
+use crate::cluster::FINALIZE;
 use crate::connector::postgres::ledger::Ledger;
 use crate::connector::postgres::wal::{Frame, IDLE_EVERY, PROBE_EVERY};
 use jobs::Operation;
@@ -375,7 +376,7 @@ impl<'a, 'm> Attempt<'a, 'm> {
                 Some(report)
             }
             (Some(Operation::Cutover { .. }), ..) if self.cx.task.level < jobs::REVISION_LEVEL => {
-                refusal("a cut-over needs a finalized upgrade: run `ottla cluster upgrade --finalize`")
+                refusal(&format!("a cut-over needs ottla.version {}: {FINALIZE}", jobs::REVISION_LEVEL))
             }
             (Some(&Operation::Cutover { is_dry_run }), Some(snapshot), Some(target)) => {
                 let rows = verification.run(catalog, snapshot)?;

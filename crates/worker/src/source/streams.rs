@@ -47,17 +47,6 @@ pub(crate) struct Progress {
     pub(crate) leaders: Leaders,
 }
 
-impl Progress {
-    /// Whether each partition is read up to an offset, or to its bound.
-    pub(crate) fn has_reached(&self, ends: &Offsets) -> bool {
-        ends.iter().all(|(index, end)| {
-            self.positions.get(index).is_none_or(|at| {
-                at >= end || self.ends.as_ref().is_some_and(|bound| Some(at) >= bound.get(index))
-            })
-        })
-    }
-}
-
 /// Records of one partition.
 pub(crate) struct Batch {
     pub(crate) topic: String,
@@ -82,6 +71,15 @@ pub(crate) struct Streams<'a> {
 }
 
 impl Progress {
+    /// Whether each partition is read up to an offset, or to its bound.
+    pub(crate) fn has_reached(&self, ends: &Offsets) -> bool {
+        ends.iter().all(|(index, end)| {
+            self.positions.get(index).is_none_or(|at| {
+                at >= end || self.ends.as_ref().is_some_and(|bound| Some(at) >= bound.get(index))
+            })
+        })
+    }
+
     fn is_finished(&self, index: i32) -> bool {
         self.ends.as_ref().is_some_and(|ends| self.positions.get(&index) >= ends.get(&index))
     }

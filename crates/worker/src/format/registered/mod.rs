@@ -3,7 +3,7 @@
 mod difference;
 mod schema;
 
-use super::infer::Miss;
+use super::infer::Mismatch;
 use super::interface::{Context, Format, Writer};
 use super::json::write::{Objects, Style};
 use super::schemas::Payload;
@@ -82,7 +82,7 @@ impl Registered {
             .filter(|_| is_other)
             .and_then(|row| difference("", [&columns, row], previous, cx.is_inferred));
         let is_wider = difference.is_some()
-            && row.as_ref().is_some_and(|row| infer::widen(&columns, row, Miss::Omission) != columns);
+            && row.as_ref().is_some_and(|row| infer::widen(&columns, row, Mismatch::Lossy) != columns);
         Ok(Written { since: payload.timestamp(), resolver, row, difference, is_wider })
     }
 

@@ -163,7 +163,8 @@ impl<'a> Target<'a> {
         self.actual.get(name)
     }
 
-    /// The statements that remove the columns that the source lacks, and the job's tables that it has dropped.
+    /// The statements that remove the columns and tables that the source has dropped. A column that the job has
+    /// never written may hold the operator's own data, so its statement is commented out.
     pub(super) fn leftovers(
         &self,
         catalog: &Catalog,
@@ -172,9 +173,19 @@ impl<'a> Target<'a> {
         let mut statements = Vec::new();
         for shape in catalog.values().filter(|shape| shape.ancestors.is_empty()) {
             let columns = self.table(&shape.name).into_iter().flat_map(|own| &own.columns);
-            statements.extend(columns.filter(|own| shape.column(&own.name).is_none()).map(|own| {
-                format!("ALTER TABLE {} DROP COLUMN IF EXISTS {}", shape.name.quoted(), quote(&own.name))
-            }));
+            for own in columns.filter(|own| shape.column(&own.name).is_none()) {
+                let drop =
+                    format!("ALTER TABLE {} DROP COLUMN IF EXISTS {}", shape.name.quoted(), quote(&own.name));
+                let was_replicated = self.register.entries().any(|entry| {
+                    entry.shape.root() == &shape.name && entry.former_columns.contains(&own.name)
+                });
+                statements.push(if was_replicated {
+                    drop
+                } else {
+                    format!("-- Only the target has this column. Add it to the source, or run: {drop}")
+                        .replace(['\n', '\r'], " ")
+                });
+            }
         }
         for Entry { shape, destination_id, .. } in
             self.register.entries().filter(|entry| entry.shape.oid == 0)
