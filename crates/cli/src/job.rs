@@ -30,6 +30,8 @@ pub(crate) enum Job {
     Export(Export),
     /// Skip the row that blocks a job, which `ottla job describe` shows.
     Skip(Skip),
+    /// Give up the records and rows that a job has left out, which ends their warnings. Their dead letters stay.
+    Dismiss(Named),
     /// Compare the tables of a replication with its target and its topics, by content.
     Verify(Named),
     /// Copy tables of a replication again.
@@ -125,6 +127,10 @@ impl Job {
                 Self::Delete(job) => job.delete().await,
                 Self::ForgetSources(job) => job.forget_sources().await,
                 Self::Skip(skip) => skip.run().await,
+                Self::Dismiss(Named { name, connect }) => {
+                    let job = jobs::describe_one(&connect.admin()?, &name).await?;
+                    command::run(&connect, &job, Operation::Dismiss).await
+                }
                 Self::Verify(job) => job.ask_replication(Operation::Verify).await,
                 Self::Recopy(Recopy { job, tables }) => job.ask_replication(Operation::Recopy(tables)).await,
                 Self::Cutover(cutover) => cutover.run().await,

@@ -1,7 +1,8 @@
-//! `ottla redrive`: dead letters go back to the topic that they were sent to.
+//! `ottla redrive`: dead letters go back to the topic that they were sent to, or to the job that has rejected them.
 
 mod originals;
 mod progress;
+mod readers;
 mod sender;
 
 use crate::connect::{Connect, Done, Failure, block_on};
@@ -18,15 +19,17 @@ use std::time::Duration;
 /// Resend records from a dead letter queue to their original topic.
 ///
 /// Reads the topic dlq.TOPIC from where the last redrive ended to its present end. Records that are still not accepted
-/// return there. For sql.JOB, the job also sends the rows that its target has rejected, unless newer ones have replaced them.
+/// return there. For sql.JOB, only that job processes the records again, and it sends the rows that its target has rejected.
 #[derive(Debug, Args)]
 pub(crate) struct Redrive {
     /// The topic that the records were first sent to.
     topic: String,
-    /// Resend the records that this share group has given up, from its dead-letter topic. Every group that reads TOPIC gets
-    /// them again.
+    /// Resend the records that this share group has given up, from its dead-letter topic.
     #[arg(short = 'G', long, value_name = "NAME")]
     group: Option<String>,
+    /// Resend a share group's records although other groups or jobs read TOPIC, and so get them a second time.
+    #[arg(long, requires = "group")]
+    all_readers: bool,
     /// Only show the records and why they were rejected.
     #[arg(long)]
     dry_run: bool,
@@ -53,26 +56,43 @@ impl Redrive {
 
     async fn redrive(self) -> Done {
         let admin = self.connect.admin()?;
+        let job = self.find_job(&admin).await?;
+        if let Some(job) = job.as_ref().filter(|_| !self.dry_run) {
+            let operation = jobs::Operation::Redrive;
+            if self.skip_refused {
+                note(&format!("--skip-refused has no effect on a job: use `ottla job dismiss {}`", job.name));
+            }
+            return crate::job::command::run(&self.connect, job, operation).await;
+        }
         let from = self.find_dead_letters(&admin).await?;
+        if let Some(group) = self.group.as_ref().filter(|_| !self.dry_run && !self.all_readers) {
+            readers::require_only(&admin, &self.topic, group).await?;
+        }
+        self.resend(&admin, &from, job).await
+    }
+
+    /// Sends or lists the letters of the topic `from`.
+    async fn resend(&self, admin: &Admin, from: &str, job: Option<jobs::Job>) -> Done {
         // A share group's topic may also have the letters of other groups and topics.
         let group = self.group.as_ref().map_or_else(
             || REDRIVE_GROUP.to_owned(),
             |group| format!("{REDRIVE_GROUP}:{group}:{}", self.topic),
         );
-        let mut progress = Progress::read(&admin, &from, group).await?;
+        let mut progress = Progress::read(admin, from, group).await?;
+        if let Some(offset) = job.as_ref().and_then(|job| job.status.redriven_to) {
+            progress.pass(0, offset);
+        }
         if self.skip_refused {
             note(&format!("{} refused letters are skipped", progress.forget_all()));
             if !self.dry_run {
-                progress.commit(&admin).await?;
+                progress.commit(admin).await?;
             }
         }
         let (consumer, producer) = self.connect.clients()?;
         let compressing = self.connect.producer(client::Codec::Zstd)?;
         let (mut open, mut sender) =
-            (progress.ranges(), Sender::new(&admin, producer, compressing, &self.topic));
-        let job = self.find_job(&admin).await;
-        sender.has_job = job.is_some();
-        let name = |partition: i32| TopicPartition { topic: from.as_str().into(), partition };
+            (progress.ranges(), Sender::new(admin, producer, compressing, &self.topic));
+        let name = |partition: i32| TopicPartition { topic: from.into(), partition };
         let starts: Vec<_> =
             open.iter().map(|(index, range)| (name(*index), Seek::Offset(EndOffset(range.start)))).collect();
         consumer.assign(&starts);
@@ -97,7 +117,7 @@ impl Redrive {
                 for index in open.keys().filter(|_| sent.is_ok()) {
                     progress.pass(*index, consumer.position(&name(*index)).map_or(0, |at| at.0));
                 }
-                progress.commit(&admin).await?;
+                progress.commit(admin).await?;
                 sent?;
             }
             open.retain(|index, range| consumer.position(&name(*index)).is_none_or(|at| at.0 < range.end));
@@ -113,37 +133,22 @@ impl Redrive {
                 "{of_groups} records of share groups were left out: name their group with --group"
             ));
         }
-        let (kept, resent) = (self.send_kept(job, sender.has_kept).await, self.conclude(&sender, gone));
-        if let (Err(first), Err(_)) = (&kept, &resent) {
-            note(&first.to_string());
+        if let Some(jobs::Job { name, status, .. }) = job
+            && let Some(count @ 1..) = status.rejected_rows
+        {
+            say(&format!(
+                "job {name} would send {count} kept rows to its target, including those that an earlier redrive has tried"
+            ))?;
         }
-        resent.and(kept)
+        self.conclude(&sender, gone)
     }
 
-    /// The job with a connector that may keep rows for these letters.
-    async fn find_job(&self, admin: &Admin) -> Option<jobs::Job> {
-        let name = self.topic.strip_prefix("sql.").filter(|_| self.group.is_none())?;
-        jobs::describe_one(admin, name).await.ok().filter(|job| job.is_connector)
-    }
-
-    /// Makes the job send its rejected rows again. Unless it is paused, its status can be older than its letters.
-    async fn send_kept(&self, job: Option<jobs::Job>, has_letters: bool) -> Done {
-        let may_keep_rows = |jobs::Job { status, .. }: &jobs::Job| {
-            status.rejected_rows != Some(0) || (has_letters && status.state != jobs::State::Paused)
+    /// The job whose letters these are.
+    async fn find_job(&self, admin: &Admin) -> Done<Option<jobs::Job>> {
+        let Some(name) = self.topic.strip_prefix("sql.").filter(|_| self.group.is_none()) else {
+            return Ok(None);
         };
-        match job.filter(may_keep_rows) {
-            Some(job) if self.dry_run => {
-                let count =
-                    job.status.rejected_rows.map_or_else(|| "its".to_owned(), |count| count.to_string());
-                say(&format!(
-                    "job {} would send {count} kept rows to its target, including those that an earlier redrive has tried",
-                    job.name
-                ))
-            }
-
-            Some(job) => crate::job::command::run(&self.connect, &job, jobs::Operation::Redrive).await,
-            None => Ok(()),
-        }
+        Ok(jobs::describe(admin, Some(name)).await?.pop())
     }
 
     /// Fails if a letter was not sent.
@@ -158,7 +163,7 @@ impl Redrive {
         let keeps = "errors.deadletterqueue.copy.record.enable=true keeps one";
         let all = [
             (gone, format!("have no copy of their record, which {topic} no longer has; {keeps}")),
-            (sender.without_origin, "come from no topic, and were skipped".to_owned()),
+            (sender.of_jobs, "belong to a job that is deleted, or that you may not see".to_owned()),
             (sender.refused, format!("were refused. {remedy}")),
         ];
         let problems: Vec<_> = all

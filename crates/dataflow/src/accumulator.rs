@@ -36,8 +36,7 @@ pub enum Function {
 
 impl Function {
     /// Whether its state has all values of a group.
-    #[must_use]
-    pub const fn collects(self, has_deletions: bool) -> bool {
+    const fn collects(self, has_deletions: bool) -> bool {
         matches!(self, Self::Collect) || (has_deletions && matches!(self, Self::First | Self::Last))
     }
 }

@@ -183,6 +183,15 @@ impl Watermarks {
         );
     }
 
+    /// Counts a time without observations as idle. False while a partition is active or the watermark is held.
+    pub fn pass_idle_time(&mut self, millis: i64) -> bool {
+        let is_due = !self.lanes.is_empty() && self.is_idle() && !self.is_held;
+        if is_due && self.advances_when_idle && self.unlimited > START {
+            self.unlimited = self.highest().saturating_add(millis);
+        }
+        is_due
+    }
+
     /// Advances the dataflow's watermark after some time has passed.
     pub fn observe(&mut self, elapsed_millis: i64, observe: impl Fn(Lane) -> Observed) {
         let (elapsed, was_idle) = (elapsed_millis.clamp(0, OBSERVED_MILLIS_MAX), self.is_idle());

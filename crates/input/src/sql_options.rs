@@ -3,6 +3,9 @@
 /// The prefix of the options with the headers of an HTTP sink.
 pub const HEADER_PREFIX: &str = "http.sink.header.";
 
+/// What is shown in place of a secret. In a statement that replaces a job, it stands for the stored one.
+pub const REDACTED: &str = "******";
+
 /// Whether the value of an option is never stored or shown as it is.
 #[must_use]
 pub fn is_secret(key: &str) -> bool {

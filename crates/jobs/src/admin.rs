@@ -18,7 +18,8 @@ const PAUSE: Span = Span::from_millis(100);
 /// How often, with that pause, a node is asked whether it has dropped the slots of a deleted job.
 const RELEASE_POLLS: usize = 300;
 /// The fields of a status that only Ottla's own programs read.
-const INTERNAL_FIELDS: [&str; 5] = ["command", "receipt", "starts", "frontier", "upstream_rounds"];
+const INTERNAL_FIELDS: [&str; 6] =
+    ["command", "receipt", "redriven_to", "starts", "frontier", "upstream_rounds"];
 
 /// A change of a job. The numbers are those of the wire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,12 +84,14 @@ impl Job {
             .is_ok_and(|definition| definition["is_replication"] == true)
     }
 
-    /// The statements that define it, without secrets.
+    /// The statements that define it, without secrets. Running them replaces it.
     #[must_use]
     pub fn sql(&self) -> String {
         let definition: serde_json::Value = serde_json::from_str(&self.definition).unwrap_or_default();
-        let statements =
-            definition["relations"].as_array().into_iter().flatten().chain([&definition["statement"]]);
+        let relations =
+            definition["relations"].as_array().into_iter().flatten().filter_map(|one| one.as_str());
+        let statements = relations.map(str::to_owned).chain(definition["statement"].as_str().map(replacing));
+        let name = (!self.is_replication()).then(|| format!("SET 'pipeline.name' = '{}';", self.name));
         let on_error = definition["on_error"].as_str().filter(|mode| *mode != "dead-letter");
         let on_error = on_error.map(|mode| format!("SET 'ottla.on-error' = '{mode}';"));
         let ttl = definition["ttl_millis"]
@@ -97,8 +100,8 @@ impl Job {
         let settings = definition["settings"].as_object().into_iter().flatten();
         let settings =
             settings.filter_map(|(key, value)| Some(format!("SET '{key}' = '{}';", value.as_str()?)));
-        (on_error.into_iter().chain(ttl).chain(settings))
-            .chain(statements.filter_map(|statement| Some(format!("{};", statement.as_str()?))))
+        (on_error.into_iter().chain(ttl).chain(settings).chain(name))
+            .chain(statements.map(|statement| format!("{statement};")))
             .collect::<Vec<_>>()
             .join("\n")
     }
@@ -117,6 +120,21 @@ impl Job {
         }
         json
     }
+}
+
+/// A statement that begins with `CREATE` gets `OR REPLACE`, and loses `IF NOT EXISTS`.
+fn replacing(statement: &str) -> String {
+    fn after<'a>(text: &'a str, words: &str) -> Option<&'a str> {
+        words.split(' ').try_fold(text, |rest, word| {
+            let (first, rest) = rest.split_once(char::is_whitespace)?;
+            first.eq_ignore_ascii_case(word).then(|| rest.trim_start())
+        })
+    }
+    let replaced = ["TABLE", "REPLICATION"].into_iter().find_map(|kind| {
+        let rest = after(after(statement, "CREATE")?, kind)?;
+        Some(format!("CREATE OR REPLACE {kind} {}", after(rest, "IF NOT EXISTS").unwrap_or(rest)))
+    });
+    replaced.unwrap_or_else(|| statement.to_owned())
 }
 
 async fn ask<T: Transport>(

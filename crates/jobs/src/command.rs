@@ -19,8 +19,10 @@ pub enum Operation {
     Skip(String),
     /// Skips all deferred rows.
     SkipDeferred,
-    /// Sends the rejected rows to the target again.
+    /// Processes the rejected records again, and sends the rejected rows to the target again.
     Redrive,
+    /// Gives up the records and rows that the job has left out.
+    Dismiss,
     /// Compares the source of a replication with its destinations.
     Verify,
     /// Copies the tables that match a pattern again.

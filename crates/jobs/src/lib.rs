@@ -22,14 +22,10 @@ pub use undeleted::restored_end;
 pub use upstream::{Frontier, Upstream, Writer};
 pub use wire::alter_sql_job::AlterSqlJobRequest;
 
-/// The `ottla.version` from which definitions and job state have format 2.
-pub const FORMAT_2_LEVEL: i16 = 9;
-/// The `ottla.version` from which every worker reads the options that name the CA of a connection.
-pub const CA_FILE_LEVEL: i16 = 17;
-/// The `ottla.version` from which a job converts its state to wider types and writes its rows again from it, and has a cut-over.
+/// The lowest `ottla.version` at which jobs run.
+pub const LEVEL_MIN: i16 = 16;
+/// The `ottla.version` from which definitions and job state have format 3. Below it, a job can fail over to release 0.2.0.
 pub const REVISION_LEVEL: i16 = 17;
-/// The `ottla.version` from which there are replications, and jobs keep the rows that their target has rejected.
-pub const REPLICATION_LEVEL: i16 = 10;
 
 /// How long a job keeps a rejected row for a redrive.
 pub const REJECTED_MILLIS: i64 = 7 * 86_400_000;

@@ -84,11 +84,11 @@ pub struct Status {
     pub positions: Vec<Position>,
     /// One for each table that it reads from PostgreSQL.
     pub slots: Vec<Slot>,
-    /// What it has recently left out, or is holding back.
+    /// What it has left out, or is holding back.
     pub warnings: Vec<Warning>,
     /// The offsets at which it began. Empty if unknown.
     pub starts: Vec<Position>,
-    /// How complete its output is. Earlier releases report none.
+    /// How complete its output is.
     pub frontier: Option<Frontier>,
     /// How often it has caught up with the running jobs that write its inputs, if it waits for their watermarks.
     pub upstream_rounds: Option<u64>,
@@ -96,6 +96,8 @@ pub struct Status {
     pub blocked: Option<Blocked>,
     /// The rows that it keeps for a redrive.
     pub rejected_rows: Option<u64>,
+    /// The offset in its dead-letter topic at which the next redrive begins.
+    pub redriven_to: Option<i64>,
     /// The id of the command that this revision has.
     pub command: Option<String>,
     /// The outcome of the latest command.
@@ -146,8 +148,6 @@ pub enum WarningKind {
     WatermarkHeld,
     /// An earlier release may have left a wrong result.
     NeedsRebuild,
-    /// A correction waits for a feature level.
-    NeedsUpgrade,
     /// A table, or some of its changes, are not replicated.
     NotReplicated,
     /// The commits of a PostgreSQL source may wait for the job.
@@ -165,14 +165,13 @@ pub enum WarningKind {
 
 impl WarningKind {
     /// Those of this release.
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 11] = [
         Self::DeadLetters,
         Self::LateRecords,
         Self::DroppedFields,
         Self::SchemaChange,
         Self::WatermarkHeld,
         Self::NeedsRebuild,
-        Self::NeedsUpgrade,
         Self::NotReplicated,
         Self::SlowsSource,
         Self::UnguardedSource,
@@ -190,7 +189,6 @@ impl WarningKind {
             | Self::SchemaChange
             | Self::NeedsRebuild => true,
             Self::WatermarkHeld
-            | Self::NeedsUpgrade
             | Self::NotReplicated
             | Self::SlowsSource
             | Self::UnguardedSource
@@ -214,7 +212,7 @@ impl std::fmt::Display for Warning {
 }
 
 impl Upstream {
-    /// Adds a job that writes an input. An earlier release only reports whether it is current.
+    /// Adds a job that writes an input.
     pub fn add(&mut self, job: &str, topic: &str, status: Status) {
         let is_finished = status.state == State::Finished;
         self.behind.extend((!status.is_current && !is_finished).then(|| topic.to_owned()));

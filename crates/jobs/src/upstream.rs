@@ -13,8 +13,6 @@ pub struct Frontier {
     pub complete_ms: Option<i64>,
     /// The same, and no partition's event time is behind what the others had reached then.
     pub aligned_ms: Option<i64>,
-    /// Whether its rows have an event time that their records lack, because an earlier release created it.
-    pub drops_event_time: bool,
     /// Whether an open transaction keeps it, or a job before it, from reading on.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub awaits_transaction: bool,
@@ -51,7 +49,6 @@ impl Frontier {
             watermarks: BTreeMap::new(),
             complete_ms: Some(millis),
             aligned_ms: Some(millis),
-            drops_event_time: false,
             awaits_transaction: false,
         }
     }

@@ -106,6 +106,14 @@ pub fn parse_sql_timestamp(text: &str) -> Option<NaiveDateTime> {
     parse_timestamp(text).filter(|_| !has_zone && !text.contains('T') && text.trim() == text)
 }
 
+/// The digits after the point of a number, up to the last one that is not zero.
+#[must_use]
+pub fn scale_of(number: &str) -> i64 {
+    let (digits, exponent) = number.split_once(['e', 'E']).unwrap_or((number, "0"));
+    let fraction = digits.split_once('.').map_or("", |(_, fraction)| fraction.trim_end_matches('0'));
+    i64::try_from(fraction.len()).unwrap_or(i64::MAX).saturating_sub(exponent.parse().unwrap_or(0))
+}
+
 /// Reads a date with an optional time, which follows a space or a `T`. A time with a UTC offset is converted to UTC.
 #[must_use]
 pub fn parse_timestamp(text: &str) -> Option<NaiveDateTime> {

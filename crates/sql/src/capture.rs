@@ -10,7 +10,7 @@ const DEFAULTS: [(&str, &str); 4] = [
     ("port", "5432"),
     ("schema-name", "public"),
     ("slot.name", "ottla"),
-    ("debezium.database.sslmode", "disable"),
+    ("debezium.database.sslmode", "prefer"),
 ];
 
 impl Table {
@@ -43,8 +43,7 @@ impl Table {
                 warning = Some(format!("each job has a slot of its own, whose name begins with {value}_"));
             }
             "debezium.database.sslmode" => {
-                let mode = option
-                    .choose(&["disable", "require", "verify-ca", "verify-full"].map(|mode| (mode, mode)))?;
+                let mode = option.choose(&crate::SSL_MODES.map(|mode| (mode, mode)))?;
                 require(mode == value, mode)?;
             }
             "ottla.source.guard" => {

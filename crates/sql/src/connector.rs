@@ -6,20 +6,23 @@ use crate::{Error, Result, Table};
 use input::sql_options::{HEADER_PREFIX, is_secret};
 
 impl Connector {
-    /// The options that releases before `ottla.version` 10 reject.
-    #[must_use]
-    pub const fn level_10_options(self) -> &'static [&'static str] {
+    /// The options that only this sink has.
+    const fn own_options(self) -> &'static [&'static str] {
         match self {
             Self::Http => &["sink.concurrency", "sink.concurrency.key", "sink.dead-letter-statuses"],
             Self::OpenSearch => &["data-stream"],
-            Self::PostgresCdc => &["ottla.source.guard"],
-            Self::Kafka | Self::UpsertKafka | Self::Jdbc => &[],
+            Self::Jdbc => &[DELIVERY_OPTION],
+            Self::Kafka | Self::UpsertKafka | Self::PostgresCdc => &[],
         }
     }
 }
 
 /// The option of `http` and `opensearch` that names a file with a private CA.
 pub const CA_FILE_OPTION: &str = "ssl.ca.location";
+/// The option with which `jdbc` may write a row without a key twice, and needs no table for its deliveries.
+pub const DELIVERY_OPTION: &str = "sink.delivery-guarantee";
+/// The values of libpq's `sslmode`, from the weakest.
+pub const SSL_MODES: [&str; 6] = ["disable", "allow", "prefer", "require", "verify-ca", "verify-full"];
 
 impl Table {
     /// Applies the options of `WITH`, and returns warnings about those without an effect.
@@ -73,9 +76,13 @@ impl Table {
             )));
         } else if key == "format" && self.connector != Connector::Jdbc {
             option.choose(&[("json", ())])?;
+        } else if key == DELIVERY_OPTION && self.connector == Connector::Jdbc {
+            let chosen = option.choose(&["exactly-once", "at-least-once"].map(|name| (name, name)))?;
+            self.options.insert(key.clone(), chosen.to_owned());
+            return Ok(None);
         } else if !is_header
             && (key != CA_FILE_OPTION || self.connector == Connector::Jdbc)
-            && !self.connector.level_10_options().contains(&key.as_str())
+            && !self.connector.own_options().contains(&key.as_str())
             && !self.connector.required().iter().chain(&["username", "password"]).any(|known| known == key)
         {
             return Err(Error::unsupported(format!(

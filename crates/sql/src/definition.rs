@@ -27,7 +27,7 @@ pub struct Definition {
     pub ttl_millis: Option<i64>,
     /// Counts rebuilds. The state of another generation is discarded.
     pub generation: u32,
-    /// 2 if it was stored at `ottla.version` 9 or later. Earlier releases reject this field and the following ones.
+    /// 2 if it was stored at `ottla.version` 9 or later, and 3 from 17 on. Earlier releases reject this field and the following ones.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub format: Option<u32>,
     /// The other settings that planning needs.
@@ -36,8 +36,7 @@ pub struct Definition {
     /// The id of the newest Avro schema that each topic had when the job was created.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub readers: BTreeMap<String, i32>,
-    /// Whether it was created or rebuilt at that level. Otherwise JSON that is read as STRING is not minified, because its state has
-    /// such text, and stateful results get the clock as their timestamp, because their readers' watermarks have reached that.
+    /// Whether it was created or rebuilt at `ottla.version` 9 or later. The migration of its state needs that.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub began_in_format_2: bool,
     /// Whether it is a [`Replication`](crate::Replication), which has no plan. From `ottla.version` 10 on.
@@ -52,6 +51,14 @@ pub struct Definition {
 }
 
 impl Definition {
+    /// The latest format.
+    const FORMAT: u32 = 3;
+
+    /// An empty one in that format.
+    pub(crate) fn latest() -> Self {
+        Self { format: Some(Self::FORMAT), began_in_format_2: true, ..Self::default() }
+    }
+
     /// Plans the job.
     ///
     /// # Errors
@@ -65,13 +72,22 @@ impl Definition {
         for (key, value) in job.secrets() {
             *value = secrets.get(&key).cloned().unwrap_or_default();
         }
-        for table in job.query.sources.iter_mut().filter_map(|source| source.table.as_mut()) {
-            table.value.keeps_json = !self.began_in_format_2;
+        let inputs = job.query.sources.iter_mut().filter_map(|source| source.table.as_mut());
+        for (key, value) in inputs.chain([&mut job.target]).flat_map(|table| &mut table.options) {
+            self.migrate_option(key, value);
         }
-        job.stamps_clock = !self.began_in_format_2
-            && job.is_stateful()
-            && job.query.schema.index_of(crate::Hidden::Rowtime.name()).is_err();
         Ok(job)
+    }
+
+    /// Before format 3, every `sslmode` with TLS meant `verify-full`.
+    pub(crate) fn migrate_option(&self, key: &str, value: &mut String) {
+        for mode in ["require", "verify-ca"].into_iter().filter(|_| self.format < Some(Self::FORMAT)) {
+            if key.ends_with("url") && value.contains("postgres") {
+                *value = value.replace(&format!("sslmode={mode}"), "sslmode=verify-full");
+            } else if key.ends_with(".sslmode") && value == mode {
+                "verify-full".clone_into(value);
+            }
+        }
     }
 
     /// Makes the job write all rows again from its state.

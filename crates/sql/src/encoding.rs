@@ -59,7 +59,7 @@ pub(crate) const FORMATS: [(&str, Format); 12] = [
 
 /// The option for the form in which JSON timestamps are written. Both are read.
 pub(crate) const TIMESTAMP_FORMAT: &str = "timestamp-format.standard";
-/// The option with which the events of Debezium find their rows as those without a record key do. Flink always does so.
+/// Says that the events of Debezium find their rows by `before`, as they always do in a declared table without a primary key.
 pub const IGNORE_RECORD_KEY: &str = "ignore-record-key";
 const BOOLEAN: &[&str] = &["true", "false"];
 
@@ -70,8 +70,6 @@ pub struct Encoding {
     pub format: Format,
     /// The id of the schema against which Avro records are resolved.
     pub reader_id: Option<i32>,
-    /// Whether a JSON object or array that is read as STRING keeps its whitespace and escapes.
-    pub keeps_json: bool,
     /// Whether an option has the URL of a registry, which need not be that of this cluster.
     pub names_registry: bool,
     /// By their names without the format's.
@@ -178,6 +176,9 @@ impl Encoding {
             "array-element-delimiter" if is_csv && !option.value.is_empty() => &[],
             "null-literal" if is_csv => &[],
             "database.include" | "table.include" if format == "canal-json" => &[],
+            IGNORE_RECORD_KEY if format.starts_with("debezium-") && option.value == "false" => {
+                return Ok(Some("only a PRIMARY KEY identifies the rows of a declared table"));
+            }
             IGNORE_RECORD_KEY if format.starts_with("debezium-") => BOOLEAN,
             "charset" if format == "raw" => &["UTF-8"],
             "endianness" if format == "raw" => &["big-endian", "little-endian"],

@@ -21,13 +21,13 @@ mod topic;
 
 pub use avro::avro_schema;
 pub use catalog::{Catalog, Mode, Topic};
-pub use connector::CA_FILE_OPTION;
+pub use connector::{CA_FILE_OPTION, DELIVERY_OPTION, SSL_MODES};
 pub use definition::{Definition, Secrets};
 pub use encoding::{Encoding, Envelope, Format, IGNORE_RECORD_KEY};
 pub use export::{Export, Exported, TopicFacts};
 pub use functions::cast::{lenient as try_cast, print};
 pub use functions::pattern::reformatter;
-pub use input::sql_options::HEADER_PREFIX;
+pub use input::sql_options::{HEADER_PREFIX, REDACTED};
 use kernels::functions;
 pub use kernels::{Error, Position, Result, text, types};
 pub use parser::{IfExists, Statement, parse};

@@ -7,11 +7,12 @@ use std::collections::BTreeMap;
 
 /// Leaves room for a schema and a table in a topic's name.
 const PREFIX_BYTES_MAX: usize = 100;
-const OPTIONS: [&str; 13] = [
+const OPTIONS: [&str; 14] = [
     "source.url",
     "source.username",
     "source.password",
     "source.guard",
+    "source.publication",
     "target.url",
     "target.username",
     "target.password",
@@ -42,6 +43,8 @@ pub struct Replication {
     pub replaces_rows: bool,
     /// Whether it copies the rows that exist at its start.
     pub copies_rows: bool,
+    /// A publication of the source's administrator. Otherwise the job creates its own, and has to own the tables.
+    pub publication: Option<String>,
     /// Whether its source needs the event trigger that keeps the application's updates working.
     pub needs_guard: bool,
 }
@@ -128,6 +131,11 @@ impl Replication {
                 return Err(Error::new(message).at(*span));
             }
         }
+        if options.contains_key("source.publication") && options.contains_key("source.guard") {
+            return Err(Error::new(
+                "the guard protects only a job's own publications: remove 'source.guard'",
+            ));
+        }
         let patterns = |option: &&Setting| {
             TablePattern::parse_list(&option.value).map_err(|error| error.at(option.span))
         };
@@ -143,7 +151,9 @@ impl Replication {
             append_only: options.get("tables.append-only").map_or(Ok(Vec::new()), patterns)?,
             replaces_rows: choice("existing-rows", ["refuse", "replace"])?,
             copies_rows: !choice("snapshot.mode", ["initial", "no_data"])?,
-            needs_guard: !choice("source.guard", ["required", "optional"])?,
+            publication: options.get("source.publication").map(|option| option.value.clone()),
+            needs_guard: !choice("source.guard", ["required", "optional"])?
+                && !options.contains_key("source.publication"),
         };
         match (&replication.target, &replication.topic_prefix) {
             (None, None) => Err(Error::new("a replication needs 'target.url', 'topic.prefix' or both")),
@@ -168,6 +178,7 @@ impl Replication {
         for option in options.iter_mut().filter(|option| is_secret(&option.key)) {
             option.value = secrets.get(&option.key).cloned().unwrap_or_default();
         }
+        options.iter_mut().for_each(|option| definition.migrate_option(&option.key, &mut option.value));
         Self::new(&options).map(Some)
     }
 }

@@ -172,6 +172,8 @@ pub struct Table {
     pub topic: String,
     /// Whether a `CREATE TABLE` has declared it. Otherwise its columns are inferred.
     pub is_declared: bool,
+    /// Whether that was a statement of the user, and not the job that writes its topic.
+    pub is_declared_by_user: bool,
     /// Where its rows are.
     pub connector: Connector,
     /// How they are encoded in the values of a topic.
@@ -184,8 +186,6 @@ pub struct Table {
     pub writes_one_partition: bool,
     /// The columns of its primary key.
     pub key: Vec<String>,
-    /// Whether the change events of different rows can have the same record key.
-    pub may_share_keys: bool,
     /// The options of a connector that is not a topic.
     pub options: BTreeMap<String, String>,
     /// Whether it declares a `WATERMARK`.
@@ -242,7 +242,7 @@ impl Table {
             required: Vec::new(),
             writes_one_partition: false,
             key: Vec::new(),
-            may_share_keys: false,
+            is_declared_by_user: false,
             options: BTreeMap::new(),
             has_watermark: false,
             delay_millis: None,
@@ -304,7 +304,7 @@ impl Table {
         let elements = self.elements();
         let list = if elements.is_empty() { String::new() } else { format!(" ({})", elements.join(", ")) };
         let [connector, format] = [self.connector.name(), self.value.format.name()].map(literal);
-        let is_needed = |(key, _): &(String, String)| self.needs_format_2() && key != "value.format";
+        let is_needed = |(key, _): &(String, String)| self.has_layout_options() && key != "value.format";
         let more = self.layout_options().into_iter().filter(is_needed);
         let more: Vec<_> =
             more.map(|(key, value)| format!(", {} = {}", literal(&key), literal(&value))).collect();
@@ -338,8 +338,8 @@ impl Table {
         all
     }
 
-    /// Whether it has a format or an option that releases before `ottla.version` 9 lack.
-    pub(crate) fn needs_format_2(&self) -> bool {
+    /// Whether its declaration needs more options than the connector and the format.
+    pub(crate) fn has_layout_options(&self) -> bool {
         let RecordKey { encoding, fields, prefix, is_exclusive } = &self.record_key;
         let mut options = self.value.options.keys().chain(encoding.options.keys());
         !matches!(

@@ -1,6 +1,6 @@
 //! Configurations of rustls, for listeners and for clients.
 
-use crate::verifier::{AsInJava, raw_key};
+use crate::verifier::{AsInJava, Unverified, raw_key};
 use crate::{Certificates, Identity, TlsError};
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier as _;
@@ -215,6 +215,18 @@ pub fn client(
         Some(identity) => builder.with_client_cert_resolver(certified(identity, &provider)?),
     };
     Ok(Arc::new(config))
+}
+
+/// The configuration of a client that encrypts, and accepts any certificate.
+///
+/// # Errors
+/// If the provider lacks the default protocol versions.
+pub fn unverified_client() -> Result<Arc<ClientConfig>, TlsError> {
+    let provider = Arc::new(default_provider());
+    let verifier = Arc::new(Unverified(provider.signature_verification_algorithms));
+    let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
+    let builder = builder.map_err(unusable)?.dangerous().with_custom_certificate_verifier(verifier);
+    Ok(Arc::new(builder.with_no_client_auth()))
 }
 
 /// Whether a client with this trust store rejects an identity because it has neither its certificate nor an issuer of it.

@@ -14,7 +14,9 @@ mod subject;
 mod verifier;
 
 pub use authority::{Authority, Issued};
-pub use config::{ClientAuth, HostNames, Versions, client, explained, lacks_issuer, nonce, server};
+pub use config::{
+    ClientAuth, HostNames, Versions, client, explained, lacks_issuer, nonce, server, unverified_client,
+};
 pub use files::Store;
 pub use input::text::decode_or_latin1 as decode_text;
 pub use rustls;

@@ -59,6 +59,12 @@ impl fmt::Debug for Identity {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Certificates(pub(crate) Vec<CertificateDer<'static>>);
 
+impl From<Vec<CertificateDer<'static>>> for Certificates {
+    fn from(certificates: Vec<CertificateDer<'static>>) -> Self {
+        Self(certificates)
+    }
+}
+
 enum Format {
     /// With the decoded text.
     Pem(String),

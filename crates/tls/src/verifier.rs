@@ -78,35 +78,35 @@ impl<V: ?Sized> AsInJava<V> {
         };
         Ok(chain.verify(purpose, now.as_secs().try_into().unwrap_or(i64::MAX)).map_err(rejection)?)
     }
+}
 
-    fn tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        let Some(key) = raw_key(certificate) else {
-            return crypto::verify_tls12_signature(message, certificate, signed, &self.algorithms);
-        };
-        let key = webpki::RawPublicKeyEntity::try_from(&key).map_err(|_| CertificateError::BadEncoding)?;
-        // In TLS 1.2, a scheme does not name the curve.
-        let schemes = self.algorithms.mapping.iter().filter(|(scheme, _)| *scheme == signed.scheme);
-        let mut algorithms = schemes.flat_map(|(_, algorithms)| *algorithms);
-        let is_valid =
-            algorithms.any(|algorithm| key.verify_signature(*algorithm, message, signed.signature()).is_ok());
-        is_valid.then(HandshakeSignatureValid::assertion).ok_or_else(|| CertificateError::BadSignature.into())
-    }
+fn tls12_signature(
+    algorithms: &WebPkiSupportedAlgorithms,
+    message: &[u8],
+    certificate: &CertificateDer<'_>,
+    signed: &DigitallySignedStruct,
+) -> Result<HandshakeSignatureValid, Error> {
+    let Some(key) = raw_key(certificate) else {
+        return crypto::verify_tls12_signature(message, certificate, signed, algorithms);
+    };
+    let key = webpki::RawPublicKeyEntity::try_from(&key).map_err(|_| CertificateError::BadEncoding)?;
+    // In TLS 1.2, a scheme does not name the curve.
+    let schemes = algorithms.mapping.iter().filter(|(scheme, _)| *scheme == signed.scheme);
+    let mut algorithms = schemes.flat_map(|(_, algorithms)| *algorithms);
+    let is_valid =
+        algorithms.any(|algorithm| key.verify_signature(*algorithm, message, signed.signature()).is_ok());
+    is_valid.then(HandshakeSignatureValid::assertion).ok_or_else(|| CertificateError::BadSignature.into())
+}
 
-    fn tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        match raw_key(certificate) {
-            Some(key) => crypto::verify_tls13_signature_with_raw_key(message, &key, signed, &self.algorithms),
-            None => crypto::verify_tls13_signature(message, certificate, signed, &self.algorithms),
-        }
+fn tls13_signature(
+    algorithms: &WebPkiSupportedAlgorithms,
+    message: &[u8],
+    certificate: &CertificateDer<'_>,
+    signed: &DigitallySignedStruct,
+) -> Result<HandshakeSignatureValid, Error> {
+    match raw_key(certificate) {
+        Some(key) => crypto::verify_tls13_signature_with_raw_key(message, &key, signed, algorithms),
+        None => crypto::verify_tls13_signature(message, certificate, signed, algorithms),
     }
 }
 
@@ -162,7 +162,7 @@ impl ServerCertVerifier for AsInJava<WebPkiServerVerifier> {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.tls12_signature(message, certificate, signed)
+        tls12_signature(&self.algorithms, message, certificate, signed)
     }
 
     fn verify_tls13_signature(
@@ -171,11 +171,50 @@ impl ServerCertVerifier for AsInJava<WebPkiServerVerifier> {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.tls13_signature(message, certificate, signed)
+        tls13_signature(&self.algorithms, message, certificate, signed)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
         self.verifier.supported_verify_schemes()
+    }
+}
+
+/// It accepts any certificate whose key the server has.
+#[derive(Debug)]
+pub(crate) struct Unverified(pub(crate) WebPkiSupportedAlgorithms);
+
+impl ServerCertVerifier for Unverified {
+    fn verify_server_cert(
+        &self,
+        _: &CertificateDer<'_>,
+        _: &[CertificateDer<'_>],
+        _: &ServerName<'_>,
+        _: &[u8],
+        _: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        tls12_signature(&self.0, message, certificate, signed)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        tls13_signature(&self.0, message, certificate, signed)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.0.supported_schemes()
     }
 }
 
@@ -206,7 +245,7 @@ impl ClientCertVerifier for AsInJava<dyn ClientCertVerifier> {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.tls12_signature(message, certificate, signed)
+        tls12_signature(&self.algorithms, message, certificate, signed)
     }
 
     fn verify_tls13_signature(
@@ -215,7 +254,7 @@ impl ClientCertVerifier for AsInJava<dyn ClientCertVerifier> {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.tls13_signature(message, certificate, signed)
+        tls13_signature(&self.algorithms, message, certificate, signed)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

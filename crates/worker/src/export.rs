@@ -4,6 +4,7 @@ use crate::cluster::Cluster;
 use crate::format::{Payload, Schemas, encoded_column};
 use crate::parent::Parent;
 use crate::record::Record;
+use crate::source::{Extent, Reader as _, Topic};
 use crate::stop::Stop;
 use crate::{catalog, manage};
 use arrow::datatypes::DataType;
@@ -13,6 +14,7 @@ use jobs::protocol::{Event, Request};
 use jobs::{Position, State, Status};
 use serde_json::Value;
 use sql::{Export, Exported, Format, Hidden, Secrets, Table, TopicFacts};
+use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) fn run(name: &str, request: &Request, cluster: &Cluster, parent: &Parent) -> Result<(), Stop> {
     let jobs::Job { definition, status, .. } =
@@ -55,7 +57,11 @@ pub(crate) fn run(name: &str, request: &Request, cluster: &Cluster, parent: &Par
                 ))
                 .map(|()| Vec::new())
         })?;
-        export.topics.insert(table.topic.clone(), facts(table, &status, &sample, &schemas, cluster)?);
+        let mut facts = facts(table, &status, &sample, &schemas, cluster)?;
+        if table.topic == job.target.topic && !table.key.is_empty() && !sample.is_empty() {
+            facts.null_key = null_key(table, &schemas, cluster)?;
+        }
+        export.topics.insert(table.topic.clone(), facts);
     }
     let Exported { script, steps, warnings } = export.script(&definition)?;
     let is_running = !matches!(status.state, State::Paused | State::Finished);
@@ -107,8 +113,27 @@ fn facts(
         has_opaque_keys: keys().any(|(key, _)| {
             json(key).is_none_or(|key| key_fields.iter().any(|field| key.get(field.name()).is_none()))
         }),
+        null_key: None,
+        repeats_headers: sample.iter().any(|record| {
+            BTreeSet::from_iter(record.headers.iter().map(|header| &header.key)).len() < record.headers.len()
+        }),
         has_misplaced_keys: keys().any(|(key, partition)| partition_of_key(key, partitions) != partition),
     })
+}
+
+/// It reads all keys, because a sample would miss the only such row.
+fn null_key(target: &Table, schemas: &Schemas<'_>, cluster: &Cluster) -> Result<Option<String>, Stop> {
+    let Some(mut topic) = Topic::open(cluster, &target.topic, Extent::default())? else { return Ok(None) };
+    while let Some(records) = topic.next()? {
+        let keys = records.iter().filter_map(|record| schemas.json(Payload::key(record)).ok());
+        for key in keys.filter(|key| key.contains("null")) {
+            let members: BTreeMap<String, Value> = serde_json::from_str(&key).unwrap_or_default();
+            if let Some((name, _)) = members.into_iter().find(|(_, value)| value.is_null()) {
+                return Ok(Some(name));
+            }
+        }
+    }
+    Ok(None)
 }
 
 fn lacks_before(event: &Value) -> bool {

@@ -16,8 +16,8 @@ use std::rc::Rc;
 pub(crate) enum Storage {
     Files,
     Topics,
-    /// Topics, with job state in format 1.
-    Format1,
+    /// Topics, with job state that the previous release can take over.
+    Format2,
 }
 
 /// A source that reads a table.
@@ -47,7 +47,7 @@ impl Input {
             let Some(table) = table else { continue };
             let upserts = table
                 .is_updating()
-                .then(|| Upserts::new(number, &table, &schema, reading, storage == Storage::Format1))
+                .then(|| Upserts::new(number, &table, &schema, reading, storage == Storage::Format2))
                 .transpose()?;
             let (decoder, has_watermark) = (
                 Decoder::new(&schema, &table, storage == Storage::Files)?.wanting(wanted),

@@ -5,9 +5,9 @@
 
 mod catalog;
 mod chain;
-mod clock;
 mod cluster;
 mod connector;
+mod downtime;
 mod editor;
 mod export;
 mod format;
@@ -27,7 +27,6 @@ mod replicated;
 mod replication;
 mod script;
 mod source;
-mod stop;
 mod upsert;
 mod widening;
 
@@ -38,6 +37,7 @@ use parent::Parent;
 use rustix::process::{Resource, Rlimit, Signal, set_parent_process_death_signal, setrlimit};
 use std::process::ExitCode;
 use stop::Stop;
+use worker_base::{clock, stop};
 
 /// Planning recurses into expressions and subqueries. The parser's limits keep it well within this.
 const STACK_BYTES: usize = 64 << 20;

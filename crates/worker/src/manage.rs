@@ -10,7 +10,7 @@ use crate::{clock, connector, output, replication};
 use client::{NewTopic, OffsetSpec};
 use jobs::protocol::{Event, Request};
 use jobs::{Action, AlterSqlJobRequest, State, Status, WarningKind};
-use sql::{Connector, Definition, Error, IfExists, Job, Key, NewJob, Replication, Result, Secrets};
+use sql::{Connector, Definition, Error, IfExists, Job, Key, NewJob, REDACTED, Replication, Result, Secrets};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -18,6 +18,8 @@ const POLL: Duration = Duration::from_millis(50);
 /// How long a statement waits for its job to run, unless it waits for the input too.
 const START_TIMEOUT: Duration = Duration::from_secs(10);
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(20);
+const APPEND_ONLY: &str = "tables.append-only";
+const PUBLICATION: &str = "source.publication";
 
 pub(crate) struct Manager<'a> {
     pub(crate) cluster: &'a Cluster,
@@ -57,13 +59,21 @@ fn name_is_taken(job: &Job, jobs::Job { name, output, is_creator, .. }: &jobs::J
     })
 }
 
+/// A null stands for the stored secret.
+fn encoded(secrets: &Secrets) -> Option<client::Str> {
+    let all = secrets
+        .iter()
+        .map(|(key, value)| (key.clone(), Some(value.as_str()).filter(|value| *value != REDACTED)));
+    (!secrets.is_empty()).then(|| serde_json::Value::from_iter(all).to_string().into())
+}
+
 /// Without its revision and its definition.
 pub(crate) fn request(name: &str, job: &Job, secrets: &Secrets) -> Result<AlterSqlJobRequest> {
     let (target, connector) = (&job.target, connector::of(&job.target));
     Encoder::of_keys(target).and(Encoder::of_values(target))?;
     Ok(AlterSqlJobRequest {
         name: name.into(),
-        secrets: (!secrets.is_empty()).then(|| serde_json::json!(secrets).to_string().into()),
+        secrets: encoded(secrets),
         inputs: BTreeSet::from_iter(job.inputs().map(|table| &*table.topic))
             .into_iter()
             .map(Into::into)
@@ -130,11 +140,13 @@ impl Manager<'_> {
             replacement::keep_columns(&mut definition, &before);
         }
         let job = definition.plan(&secrets)?;
-        self.choose_format(&job, &mut definition)?;
+        let options = job.inputs().chain([&job.target]).flat_map(|table| &table.options);
+        self.choose_format(&mut definition, options.map(|(key, value)| (&**key, &**value)))?;
         let request = AlterSqlJobRequest {
             revision: old.as_ref().map_or(-1, |old| old.revision),
             ..request(&name, &job, &secrets)?
         };
+        self.check_kept_secrets(&secrets, &request, old.as_ref())?;
         let done = match &old {
             None => self.check_twins(&name, &definition, &request.output).map(|()| "created")?,
             Some(old) if if_exists == IfExists::Keep => {
@@ -229,13 +241,11 @@ impl Manager<'_> {
         options: &Replication,
     ) -> Result<()> {
         self.require_changes()?;
-        self.require_level(jobs::REPLICATION_LEVEL, "a replication")?;
-        self.check_ca_options(
-            [&options.source].into_iter().chain(&options.target).map(|login| ("url", &*login.url)),
-        )?;
-        if !options.append_only.is_empty() {
-            self.require_level(jobs::REVISION_LEVEL, "'tables.append-only'")?;
-        }
+        let urls = [&options.source].into_iter().chain(&options.target).map(|login| ("url", &*login.url));
+        let others =
+            [(APPEND_ONLY, !options.append_only.is_empty()), (PUBLICATION, options.publication.is_some())];
+        let others = others.into_iter().filter(|(_, is_set)| *is_set).map(|(key, _)| (key, ""));
+        self.choose_format(&mut definition, urls.chain(others))?;
         let (old, others): (Vec<_>, Vec<_>) = self.find(None)?.into_iter().partition(|job| job.name == name);
         let done = match old.first() {
             None => "created",
@@ -269,7 +279,7 @@ impl Manager<'_> {
         let request = AlterSqlJobRequest {
             name: name.as_str().into(),
             definition: serde_json::json!(definition).to_string().into(),
-            secrets: (!secrets.is_empty()).then(|| serde_json::json!(secrets).to_string().into()),
+            secrets: encoded(&secrets),
             inputs: vec![replication::server(&options.source)?.to_string().into()],
             output: Vec::from_iter(topics.into_iter().chain(target.as_ref().map(ToString::to_string)))
                 .join(", ")
@@ -278,6 +288,7 @@ impl Manager<'_> {
             revision,
             ..AlterSqlJobRequest::default()
         };
+        self.check_kept_secrets(&secrets, &request, old.first())?;
         self.alter(if old.is_empty() { Action::Create } else { Action::Replace }, request)?;
         self.notice(format!("job {name} {done}"))?;
         self.wait(&name, &BTreeSet::new(), revision)?;
@@ -300,38 +311,57 @@ impl Manager<'_> {
         self.notice(format!("{count} {} written to {topic}", if count == 1 { "record" } else { "records" }))
     }
 
-    /// A job can fail over to an earlier release, which rejects the options that name a CA.
-    fn check_ca_options<'o>(&self, mut options: impl Iterator<Item = (&'o str, &'o str)>) -> Result<()> {
-        let names_ca = |(key, value): (&str, &str)| {
-            key == sql::CA_FILE_OPTION
-                || key.ends_with(".sslrootcert")
-                || (key == "url" && value.contains("sslrootcert="))
+    /// A secret that is shown as [`REDACTED`] stays, unless it would be sent to another server.
+    fn check_kept_secrets(
+        &self,
+        secrets: &Secrets,
+        new: &AlterSqlJobRequest,
+        old: Option<&jobs::Job>,
+    ) -> Result<()> {
+        let Some((key, _)) = secrets.iter().find(|(_, value)| *value == REDACTED) else { return Ok(()) };
+        let is_same = |old: &jobs::Job| {
+            let mut databases = new.inputs.iter().filter(|input| input.contains("://"));
+            *old.output == *new.output && databases.all(|input| old.inputs.iter().any(|own| **own == **input))
         };
-        if options.any(names_ca) { self.require_level(jobs::CA_FILE_LEVEL, "a CA file") } else { Ok(()) }
-    }
-
-    /// Until the level is finalized, a job can fail over to an earlier release, which has to read its definition and its state.
-    fn choose_format(&self, job: &Job, definition: &mut Definition) -> Result<()> {
-        let new_option = |table: &sql::Table| {
-            table.connector.level_10_options().iter().find(|key| table.options.contains_key(**key))
-        };
-        if let Some(key) = job.inputs().chain([&job.target]).find_map(new_option) {
-            self.require_level(jobs::REPLICATION_LEVEL, &format!("the option '{key}'"))?;
-        }
-        let options = job.inputs().chain([&job.target]).flat_map(|table| &table.options);
-        self.check_ca_options(options.map(|(key, value)| (&**key, &**value)))?;
-        if self.cluster.level()? >= jobs::FORMAT_2_LEVEL {
-            (definition.format, definition.began_in_format_2) = (Some(2), true);
-            return Ok(());
-        }
-        if job.needs_format_2() || !definition.settings.is_empty() {
+        if !old.is_some_and(is_same) {
             return Err(Error::new(format!(
-                "this job needs ottla.version {} for its operators, options or settings: {FINALIZE}",
-                jobs::FORMAT_2_LEVEL
+                "'{key}' is {REDACTED}, which stands for a stored secret only if the statement replaces a job with the same addresses: enter its value"
             )));
         }
-        definition.readers.clear();
-        self.parent.warn_once(format!("the upgrade is not finalized, so the job ignores Avro's defaults and aliases, and fails on a node whose release lacks its SQL: {FINALIZE}"))
+        self.require_level(jobs::REVISION_LEVEL, "keeping a stored secret")
+    }
+
+    /// Until its level is finalized, a job can fail over to the previous release, which has to read its definition.
+    fn choose_format<'o>(
+        &self,
+        definition: &mut Definition,
+        options: impl Iterator<Item = (&'o str, &'o str)>,
+    ) -> Result<()> {
+        let level = self.cluster.level()?;
+        if level >= jobs::REVISION_LEVEL {
+            return Ok(());
+        }
+        definition.format = Some(2);
+        self.require_level(jobs::LEVEL_MIN, "a job")?;
+        for (key, value) in options {
+            let has = |parameter: &str| key == "url" && value.contains(parameter);
+            let is_mode =
+                |mode: &str| has(&format!("sslmode={mode}")) || (key.ends_with(".sslmode") && value == mode);
+            let is_new = [sql::CA_FILE_OPTION, sql::DELIVERY_OPTION, APPEND_ONLY, PUBLICATION].contains(&key)
+                || key.ends_with(".sslrootcert")
+                || has("sslrootcert=")
+                || is_mode("allow")
+                || has("sslmode=prefer")
+                || definition.relations.iter().any(|text| is_mode("prefer") && text.contains(key));
+            if is_new {
+                self.require_level(jobs::REVISION_LEVEL, &format!("this '{key}'"))?;
+            } else if is_mode("require") || is_mode("verify-ca") {
+                self.parent.warn_once(format!(
+                    "this sslmode verifies in full, because the upgrade is not finalized: {FINALIZE}"
+                ))?;
+            }
+        }
+        Ok(())
     }
 
     /// Checks the topics of a job, and returns the one to create.

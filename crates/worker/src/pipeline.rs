@@ -3,11 +3,12 @@
 use crate::clock;
 use crate::cluster::{Cluster, Offsets};
 use crate::connector::Stored;
+use crate::downtime::Downtime;
 use crate::format::Schemas;
 use crate::inputs::{Input, Storage};
 use crate::source::{HoldCause, Progress, Record, Streams, stable_ends};
 use crate::stop::Stop;
-use crate::upsert::{Applied, NO_MATCH, Retention, stand_in};
+use crate::upsert::{Applied, Retention, stand_in};
 use crate::widening::Widener;
 use arrow::array::Int8Array;
 use dataflow::{Changes, Dataflow, END, Lane, Output, START, State, Times, Watermarks};
@@ -39,6 +40,10 @@ pub(crate) struct Rejected<'a> {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Reason {
     Invalid,
+    /// It is invalid, and has changed nothing, so the input with this number can get it again.
+    Redrivable(usize),
+    /// It is a change event that may mean several rows.
+    Ambiguous,
     /// It cannot be decoded, and its table has `ignore-parse-errors`.
     Ignored,
     Late,
@@ -84,6 +89,7 @@ pub(crate) struct Pipeline<'a> {
     pub(crate) widener: Option<Widener<'a>>,
     /// The ends of the initial backlog in the topics without a declared watermark, until it is read.
     backlog: BTreeMap<String, Offsets>,
+    pub(crate) downtime: Option<Downtime>,
 }
 
 impl Rejected<'_> {
@@ -127,6 +133,7 @@ impl<'a> Pipeline<'a> {
             keeps_rows: false,
             widener: None,
             backlog: BTreeMap::new(),
+            downtime: None,
         })
     }
 
@@ -174,13 +181,14 @@ impl<'a> Pipeline<'a> {
         let Input { decoder, upserts, table, .. } = &mut self.inputs[index];
         decoder.fetch(records.iter(), self.schemas)?;
         let Some(upserts) = upserts else { return Ok(decoder.rows(records)) };
-        let Applied { changes, rejected } = upserts.apply(records, self.schemas, &mut self.dataflow.state)?;
-        for (at, error) in rejected {
-            receiver.reject(Rejected {
-                subject: Subject::Record(&records[at], name),
-                cause: error.message,
-                reason: Reason::of_undecodable(table),
-            })?;
+        let Applied { changes, rejected, ambiguous } =
+            upserts.apply(records, self.schemas, &mut self.dataflow.state)?;
+        let rejected =
+            rejected.into_iter().map(|(at, error)| (at, error.message, Reason::of_undecodable(table)));
+        for (at, cause, reason) in
+            rejected.chain(ambiguous.into_iter().map(|(at, cause)| (at, cause, Reason::Ambiguous)))
+        {
+            receiver.reject(Rejected { subject: Subject::Record(&records[at], name), cause, reason })?;
         }
         // A replaced record may have a schema that this process has not seen.
         decoder.fetch(changes.iter(), self.schemas)?;
@@ -304,6 +312,8 @@ impl<'a> Pipeline<'a> {
                     (true, false) => "",
                 };
                 let cause = format!("{error}{remedy}");
+                let is_redrivable = reason == Reason::Invalid && input.upserts.is_none();
+                let reason = if is_redrivable { Reason::Redrivable(index) } else { reason };
                 Ok(receiver.reject(Rejected { subject: Subject::Record(record, name), cause, reason })?)
             }
             (Err(_), _) => match records.split_at(self.boundary(records, records.len() / 2)) {
@@ -351,6 +361,7 @@ impl<'a> Pipeline<'a> {
                 }
             }
             count += batch.records.len() as u64;
+            self.downtime.iter_mut().for_each(|downtime| downtime.note(&batch.records));
         }
         let known: BTreeSet<Lane> = self.watermarks.lanes().map(|(lane, _)| lane).collect();
         for (index, input) in self.inputs.iter().enumerate().filter(|(_, input)| input.has_watermark) {
@@ -368,6 +379,7 @@ impl<'a> Pipeline<'a> {
             Duration::from_millis(u64::try_from((clock::now() - self.observed_at).as_millis()).unwrap_or(0));
         self.observed_at += elapsed;
         let observe = |(index, partition): Lane| streams.observe(&self.inputs[index].table.topic, partition);
+        self.downtime.take_if(|downtime| downtime.make_up(&mut self.watermarks, clock::now_millis()));
         self.watermarks.observe(i64::try_from(elapsed.as_millis()).unwrap_or(0), observe);
         Ok(count)
     }
@@ -399,8 +411,8 @@ impl<'a> Pipeline<'a> {
             let Some(Progress { positions, .. }) = streams.progress.get(topic) else { continue };
             let end = |(index, at): (&i32, &i64)| Some((*index, at + streams.backlog(topic, *index)?.0));
             let ends: Option<_> = positions.iter().map(end).collect();
-            if let Some(time) = ends.and_then(|ends| upserts.overdue.settled(complete_ms, positions, ends)) {
-                reject_overdue(input, time, &mut self.dataflow.state, receiver)?;
+            if let Some(time) = ends.and_then(|ends| upserts.settled(complete_ms, positions, ends)) {
+                reject_overdue(input, time, self.schemas, &mut self.dataflow.state, receiver)?;
             }
         }
         Ok(())
@@ -409,9 +421,9 @@ impl<'a> Pipeline<'a> {
     /// All that has been read is at its end. Rejects some of the events that still wait for their old row, and returns whether none is left.
     pub(crate) fn reject_unmatched(&mut self, receiver: &mut dyn Receiver) -> Result<bool> {
         let state = &mut self.dataflow.state;
-        self.inputs
-            .iter_mut()
-            .try_fold(true, |is_done, input| Ok(reject_overdue(input, END, state, receiver)? && is_done))
+        self.inputs.iter_mut().try_fold(true, |is_done, input| {
+            Ok(reject_overdue(input, END, self.schemas, state, receiver)? && is_done)
+        })
     }
 
     /// The partitions that wait for a table for lookups, or for partitions with earlier event times.
@@ -475,15 +487,15 @@ impl<'a> Pipeline<'a> {
 fn reject_overdue(
     input: &mut Input,
     time: i64,
+    schemas: &Schemas<'_>,
     state: &mut State,
     receiver: &mut dyn Receiver,
 ) -> Result<bool> {
     let Some(upserts) = &mut input.upserts else { return Ok(true) };
-    let overdue = upserts.overdue.take(time, state)?;
-    for record in overdue.iter().flatten() {
-        let (subject, reason) =
-            (Subject::Record(record, &input.table.topic), Reason::of_undecodable(&input.table));
-        receiver.reject(Rejected { subject, cause: NO_MATCH.to_owned(), reason })?;
+    let overdue = upserts.take_overdue(time, schemas, state)?;
+    for (record, cause) in overdue.iter().flatten() {
+        let subject = Subject::Record(record, &input.table.topic);
+        receiver.reject(Rejected { subject, cause: cause.clone(), reason: Reason::Ambiguous })?;
     }
     Ok(overdue.is_none())
 }

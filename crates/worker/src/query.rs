@@ -273,7 +273,7 @@ impl Receiver for Output<'_> {
 
     fn reject(&mut self, rejected: Rejected<'_>) -> Result<()> {
         let is_fatal = match rejected.reason {
-            Reason::Invalid => self.on_error != OnError::Skip,
+            Reason::Invalid | Reason::Redrivable(_) | Reason::Ambiguous => self.on_error != OnError::Skip,
             Reason::Late => self.on_error == OnError::Fail,
             Reason::Ignored => false,
             Reason::Incomplete => {

@@ -37,7 +37,7 @@ pub(crate) struct Record {
     pub(crate) is_restamped: bool,
     /// Whether the query's filter drops it, so that it only has to replace its predecessor.
     pub(crate) is_filtered: bool,
-    /// Whether a primary key that its value lacks comes from its key. In state format 1 that is NULL.
+    /// Whether a primary key that its value lacks comes from its key. State format 1 has counted that as NULL.
     pub(crate) fills_key: bool,
     /// For a change event: it orders those of a row that have the same timestamp.
     pub(crate) order: Option<std::sync::Arc<[u8]>>,

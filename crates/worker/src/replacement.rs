@@ -61,8 +61,8 @@ impl Replacement<'_> {
         let (before, name) = (definition(&self.old.definition)?, &self.old.name);
         (new.generation, new.edition, new.narrower) =
             (before.generation, before.edition, before.narrower.clone());
-        // Stored rows have to be decoded as they were.
         new.began_in_format_2 = before.began_in_format_2;
+        // Stored rows have to be decoded as they were.
         if new.topics == before.topics && new.plan(&Secrets::new())?.inputs().any(Table::is_updating) {
             new.readers.clone_from(&before.readers);
         }

@@ -102,8 +102,29 @@ fn job(cx: &ViewContext<'_>, request: &AlterSqlJobRequest) -> Outcome<Box<SqlJob
     }))
 }
 
+/// Replaces each null with the stored secret. Only the owner may keep one, because the new definition decides where it is sent.
+fn with_kept(cx: &ViewContext<'_>, job: &str, secrets: &str) -> Outcome<String> {
+    type Secrets = std::collections::BTreeMap<String, Option<String>>;
+    let mut new: Secrets = serde_json::from_str(secrets).unwrap_or_default();
+    if new.values().all(Option::is_some) {
+        return Ok(secrets.to_owned());
+    }
+    let own =
+        SqlJob::of(&cx.view.image, job).filter(|old| old.owner.principal == cx.caller.principal.to_string());
+    let stored =
+        own.and_then(|old| cx.view.node.encryption.decrypt(&SqlJob::secrets_place(job), &old.secrets?).ok());
+    let mut stored: Secrets =
+        stored.and_then(|text| serde_json::from_str(text.expose_text()).ok()).unwrap_or_default();
+    for (key, value) in new.iter_mut().filter(|(_, value)| value.is_none()) {
+        let message = format!("You own no job {job} with a stored secret '{key}': enter its value.");
+        *value = stored.remove(key).ok_or(Refusal { code: ErrorCode::InvalidRequest, message })?;
+    }
+    Ok(serde_json::json!(new).to_string())
+}
+
 fn encrypted(cx: &ViewContext<'_>, job: &str, secrets: &str) -> Outcome<String> {
-    let mut change = ConfigChange { key: SqlJob::SECRETS_KEY.into(), op: ConfigOp::Set(secrets.into()) };
+    let secrets = with_kept(cx, job, secrets)?;
+    let mut change = ConfigChange { key: SqlJob::SECRETS_KEY.into(), op: ConfigOp::Set(secrets) };
     alter::encrypt(cx, (ResourceKind::SqlJob, job), &mut change)?;
     if let ConfigOp::Set(encrypted) = change.op {
         Ok(encrypted)

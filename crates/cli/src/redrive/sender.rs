@@ -6,9 +6,7 @@ use crate::connect::{Done, Failure};
 use crate::output::note;
 use base::Timestamp;
 use client::{Admin, ConfigResource, ConsumerRecord, ErrorCode, ProduceError, Producer, ProducerRecord};
-use cluster::config::SqlJob;
-use std::collections::BTreeMap;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::UNIX_EPOCH;
 
 /// The bytes that are sent together. They fit into one batch, so that no later batch overtakes a refused one.
 const ROUND_BYTES: usize = 15 << 10;
@@ -22,16 +20,13 @@ pub(super) struct Sender<'a> {
     /// For records that are too large without compression, which their first producer may have used.
     compressing: Producer,
     topic: &'a str,
-    /// The oldest timestamp that is kept, by topic.
-    oldest: BTreeMap<String, Timestamp>,
+    /// The oldest timestamp that is kept, once that is known.
+    oldest: Option<Timestamp>,
     pub(super) sent: usize,
     pub(super) refused: usize,
     pub(super) restamped: usize,
-    pub(super) without_origin: usize,
-    /// Whether the job of these letters exists, and sends the rows that it has kept.
-    pub(super) has_job: bool,
-    /// Whether a letter was left to that job.
-    pub(super) has_kept: bool,
+    /// Only their job can process these again.
+    pub(super) of_jobs: usize,
 }
 
 enum Unsent {
@@ -54,13 +49,11 @@ impl<'a> Sender<'a> {
             producer,
             compressing,
             topic,
-            oldest: BTreeMap::new(),
+            oldest: None,
             sent: 0,
             refused: 0,
             restamped: 0,
-            without_origin: 0,
-            has_job: false,
-            has_kept: false,
+            of_jobs: 0,
         }
     }
 
@@ -123,30 +116,16 @@ impl<'a> Sender<'a> {
 
     /// The record for the partition that it was first sent to.
     async fn record_of(&mut self, letter: ConsumerRecord) -> Done<Option<ProducerRecord>> {
-        // A job may have several inputs, and rejects rows of its result too, which come from none.
-        let topic = match (header(&letter, "job"), header(&letter, "topic").filter(|it| SqlJob::is_topic(it)))
-        {
-            (None, _) => self.topic.to_owned(),
-            (Some(_), Some(input)) => input,
-            (Some(_), None) if self.has_job && is_kept(&letter) => {
-                self.has_kept = true;
-                return Ok(None);
-            }
-            (Some(job), None) => {
-                self.without_origin += 1;
-                note(&format!(
-                    "offset {} is a result of the job {job} or a row of its database, not a record that can be sent again",
-                    letter.offset
-                ));
-                return Ok(None);
-            }
-        };
+        if header(&letter, "job").is_some() {
+            self.of_jobs += 1;
+            return Ok(None);
+        }
         // The letter of a share group has the time of its failure. Others have the event time of their record.
         let has_event_time = header(&letter, "group").is_none();
-        let keeps_time = has_event_time && letter.timestamp >= self.oldest_kept(&topic).await?;
+        let keeps_time = has_event_time && letter.timestamp >= self.oldest_kept().await?;
         self.restamped += usize::from(has_event_time && !keeps_time);
         Ok(Some(ProducerRecord {
-            topic: topic.into(),
+            topic: self.topic.into(),
             partition: header(&letter, "partition").and_then(|index| index.parse().ok()),
             key: letter.key,
             value: letter.value,
@@ -156,10 +135,11 @@ impl<'a> Sender<'a> {
     }
 
     /// A timestamp is kept if it leaves consumers half of the retention time. If that is unknown, none is.
-    async fn oldest_kept(&mut self, topic: &str) -> Done<Timestamp> {
-        if let Some(known) = self.oldest.get(topic) {
-            return Ok(*known);
+    async fn oldest_kept(&mut self) -> Done<Timestamp> {
+        if let Some(known) = self.oldest {
+            return Ok(known);
         }
+        let topic = self.topic;
         let keys = ["cleanup.policy", "retention.ms", "message.timestamp.before.max.ms"];
         let configs =
             match self.admin.describe_configs(&ConfigResource::Topic(topic.to_owned()), Some(&keys)).await {
@@ -167,7 +147,7 @@ impl<'a> Sender<'a> {
                     note(&format!(
                         "the retention of {topic} is unknown without the permission DescribeConfigs"
                     ));
-                    return Ok(*self.oldest.entry(topic.to_owned()).or_insert(Timestamp(i64::MAX)));
+                    return Ok(*self.oldest.insert(Timestamp(i64::MAX)));
                 }
                 other => other?,
             };
@@ -177,14 +157,8 @@ impl<'a> Sender<'a> {
         let limit = limits.into_iter().filter_map(|it| it?.parse::<u64>().ok()).min().unwrap_or(u64::MAX);
         let now = crate::clock::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
         let oldest = Timestamp(i64::try_from(now).unwrap_or(i64::MAX).saturating_sub_unsigned(limit / 2));
-        Ok(*self.oldest.entry(topic.to_owned()).or_insert(oldest))
+        Ok(*self.oldest.insert(oldest))
     }
-}
-
-fn is_kept(letter: &ConsumerRecord) -> bool {
-    let expiry = UNIX_EPOCH
-        + Duration::from_millis(letter.timestamp.0.saturating_add(jobs::REJECTED_MILLIS).cast_unsigned());
-    header(letter, "kept").is_some() && crate::clock::now() < expiry
 }
 
 /// Queues a record, and returns the wait for its outcome.

@@ -9,22 +9,22 @@ const VISITS: &str = r#"{"page": "a", "who": "jana", "cents": 20, "ts": "2023-01
 
 #[test]
 fn the_jobs_of_level_8_combine_their_state_with_new_records() {
-    continue_jobs(8, false);
-}
-
-#[test]
-fn so_they_do_after_their_migration() {
-    continue_jobs(8, true);
+    continue_jobs(8);
 }
 
 #[test]
 fn so_do_those_of_level_9() {
-    continue_jobs(9, false);
+    continue_jobs(9);
 }
 
 #[test]
 fn so_do_those_of_level_10() {
-    continue_jobs(10, false);
+    continue_jobs(10);
+}
+
+#[test]
+fn so_do_those_of_level_16_before_the_upgrade_is_finalized() {
+    continue_jobs(16);
 }
 
 #[test]
@@ -44,12 +44,12 @@ fn a_job_converts_its_state_only_after_the_upgrade_is_finalized() {
     );
 }
 
-fn continue_jobs(level: i64, finalizes: bool) {
+fn continue_jobs(level: i64) {
     let directory = Directory::unpack(level);
     let node = directory.start();
-    if finalizes {
+    if level < 16 {
         let refused = node.run("sql", "CREATE TABLE sorted AS SELECT page FROM visits ORDER BY $rowtime");
-        assert!(refused.unwrap_err().contains("needs ottla.version 9"));
+        assert!(refused.unwrap_err().contains("needs ottla.version 16"));
         node.ok("cluster upgrade --finalize");
     }
     node.run("produce visits", VISITS).unwrap();

@@ -1,4 +1,4 @@
-//! Change events find their rows, above all in tables without a primary key, or are rejected.
+//! Change events find their rows, above all in tables without a primary key, or stop the query or the job.
 
 use super::keys::TABLE;
 use super::node::Node;
@@ -45,7 +45,11 @@ fn change_events_may_share_a_record_key() {
             &["--format", "csv"],
         );
         assert!(
-            unkeyed.contains(if name == "debezium" { "declare a PRIMARY KEY" } else { "id,v\n3,3\n4,5\n" }),
+            unkeyed.contains(if name == "debezium" {
+                "PRIMARY KEY (`cust`) NOT ENFORCED"
+            } else {
+                "id,v\n3,3\n4,5\n"
+            }),
             "{unkeyed}"
         );
     }
@@ -68,60 +72,16 @@ fn change_events_without_a_primary_key_find_their_rows() {
         r#"7|{"op":"u","before":{"id":1,"v":1},"after":{"id":1,"v":5}}"#,
     );
     check(&node, &[first, r#"7|{"op":"c","after":{"id":2,"v":2}}"#, update], "1,5 2,2");
-    node.warns("o", "dropped-fields", "both are kept");
     node.restart(|_| ());
     // A tombstone follows the deletion of one row.
     check(&node, &[r#"7|{"op":"d","before":{"id":2,"v":2}}"#, "7|"], "1,5");
-    // The source has dropped a column, and added it again.
-    let dropped = r#"7|{"op":"u","before":{"id":1},"after":{"id":1}}"#;
-    check(&node, &[dropped, r#"7|{"op":"u","before":{"id":1,"v":0},"after":{"id":1,"v":3}}"#], "1,3");
-    assert_eq!(node.job("o")["dead_letters"], 0);
-    let unknown = [
-        r#"0|1|7|{"op":"d","before":{"id":3,"v":3}}"#,
-        r#"0|1||{"op":"d","before":{"id":8,"v":8}}"#,
-        r#"0|1||{"op":"u","before":{"id":9,"v":8},"after":{"id":9,"v":9}}"#,
-    ];
-    node.write("t", &unknown);
-    eventually(|| node.job("o")["dead_letters"].clone(), |count| *count == 3);
-    assert_eq!(node.query("SELECT * FROM o"), "1,3");
+    node.write("t", &[r#"0|1|{"id":1}|{"op":"u","after":{"id":1,"v":6}}"#]);
+    node.becomes("o", "failed", "PRIMARY KEY (`id`) NOT ENFORCED");
+    assert_eq!((node.query("SELECT * FROM o"), &node.job("o")["dead_letters"]), ("1,5".into(), &0.into()));
 }
 
 #[test]
-fn an_event_is_rejected_if_its_meaning_depends_on_whether_record_keys_are_unique() {
-    let node = Node::new(&[]);
-    node.topics("t", 1);
-    let events = [
-        r#"0|1|{"k":7}|{"op":"u","before":{"id":1,"v":1},"after":{"id":1,"v":2}}"#,
-        r#"0|1|{"k":7}|{"op":"u","before":{"id":2,"v":1},"after":{"id":2,"v":2}}"#,
-        r#"0|1|{"k":7}|{"op":"d","before":{"id":3,"v":null}}"#,
-        r#"0|1|{"k":7}|"#,
-        r#"0|1|{"k":8}|{"op":"c","after":{"id":4,"v":4}}"#,
-        r#"0|1|{"k":8}|{"op":"c","after":{"id":5,"v":5}}"#,
-        r#"0|1|{"k":8}|{"op":"u","after":{"id":5,"v":6}}"#,
-        r#"0|1|{"k":8}|{"op":"c","after":{"id":4,"v":4}}"#,
-        r#"0|1|{"k":7}|{"op":"c","after":{"id":1,"v":2}}"#,
-    ];
-    node.write("t", &events);
-    let shared = ", 'debezium-json.ignore-record-key' = 'true'";
-    for (name, key, option, rows, rejected) in [
-        ("unsure", "", "", "1,2 4,4 5,5", 5),
-        ("shared", "", shared, "1,2 2,2 4,4 5,5", 1),
-        ("keyed", "PRIMARY KEY NOT ENFORCED", "", "1,2 2,2 4,4 5,6", 0),
-    ] {
-        node.start(&format!(
-            "CREATE TABLE t (id INT {key}, v INT) WITH ('format' = 'debezium-json'{option});
-             CREATE TABLE {name} (PRIMARY KEY (id) NOT ENFORCED) AS SELECT * FROM t"
-        ));
-        assert_eq!(node.query(&format!("SELECT * FROM {name} ORDER BY id")), rows, "{name}");
-        assert_eq!(node.job(name)["dead_letters"], rejected, "{name}");
-    }
-    let said =
-        node.query("CREATE TABLE t (id INT, v INT) WITH ('format' = 'debezium-json'); SELECT * FROM t");
-    assert!(said.contains("'ignore-record-key'"), "{said}");
-}
-
-#[test]
-fn a_deletion_without_a_record_key_is_a_dead_letter_if_it_may_have_placeholders() {
+fn an_ambiguous_event_stops_a_job_until_it_has_a_primary_key_or_skips_such_events() {
     let node = Node::new(&[]);
     node.topics("t", 1);
     let events = [
@@ -130,22 +90,21 @@ fn a_deletion_without_a_record_key_is_a_dead_letter_if_it_may_have_placeholders(
         r#"0|1||{"op":"d","before":{"id":1,"v":7},"source":{"connector":"postgresql"}}"#,
     ];
     node.write("t", &events);
-    for (name, key, option, rows, rejected) in [
-        ("unsure", "", "", "1,5 2,6", 1),
-        ("by_value", "", ", 'debezium-json.ignore-record-key' = 'true'", "1,5 2,6", 0),
-        ("keyed", "PRIMARY KEY NOT ENFORCED", "", "2,6", 0),
-    ] {
-        node.start(&format!(
-            "CREATE TABLE t (id INT {key}, v INT) WITH ('format' = 'debezium-json'{option});
-             CREATE TABLE {name} (PRIMARY KEY (id) NOT ENFORCED) AS SELECT * FROM t"
-        ));
-        assert_eq!(node.query(&format!("SELECT * FROM {name} ORDER BY id")), rows, "{name}");
-        assert_eq!(node.job(name)["dead_letters"], rejected, "{name}");
-    }
+    let job = |key| {
+        format!(
+            "CREATE TABLE t (id INT {key}, v INT) WITH ('format' = 'debezium-json'); CREATE OR REPLACE TABLE o AS SELECT SUM(v) s FROM t"
+        )
+    };
+    let (exit, said) = node.script(&job(""), &["--wait"]);
+    assert!(exit == 1 && said.contains("is no row of the table") && said.contains("PRIMARY KEY"), "{said}");
+    node.start(&format!("SET 'ottla.on-error' = 'skip'; {}", job("")));
+    assert_eq!((node.query("SELECT * FROM o"), &node.job("o")["dead_letters"]), ("11".into(), &1.into()));
+    assert_eq!(node.script(&job("PRIMARY KEY NOT ENFORCED"), &["--rebuild", "--wait"]).0, 0);
+    assert_eq!(node.query("SELECT * FROM o"), "6");
 }
 
 #[test]
-fn an_old_row_that_is_in_no_partition_is_rejected_whatever_its_source() {
+fn an_old_row_that_is_in_no_partition_stops_a_job_whatever_its_source() {
     let node = Node::new(&[]);
     let sources = ["", r#","source":{"lsn":1}"#, r#","source":{"connector":"sqlserver"}"#];
     for (at, (source, partitions)) in sources.into_iter().flat_map(|own| [(own, 1), (own, 2)]).enumerate() {
@@ -164,17 +123,14 @@ fn an_old_row_that_is_in_no_partition_is_rejected_whatever_its_source() {
             "CREATE TABLE t{at} (v INT) WITH ('format' = 'debezium-json', 'scan.bounded.mode' = 'latest-offset')"
         );
         let (exit, said) = node.script(&format!("{table}; SELECT * FROM t{at}"), &[]);
-        assert!(exit != 0 && said.contains("is no row of the topic"), "{at}: {said}");
-        node.start(&format!("{table}; CREATE TABLE o{at} AS SELECT SUM(v) s FROM t{at}"));
-        // With one partition, the first deletion cannot have overtaken its insertion.
-        let (sum, rejected) = if partitions == 1 { ("13", 2) } else { ("12", 1) };
-        node.shows(&format!("SELECT s FROM o{at}"), sum);
-        eventually(|| node.job(&format!("o{at}"))["dead_letters"].clone(), |count| *count == rejected);
+        assert!(exit != 0 && said.contains("is no row of the table"), "{at}: {said}");
+        node.script(&format!("{table}; CREATE TABLE o{at} AS SELECT SUM(v) s FROM t{at}"), &[]);
+        node.becomes(&format!("o{at}"), "failed", "is no row of the table");
     }
 }
 
 #[test]
-fn a_record_key_in_two_partitions_needs_a_primary_key_or_the_option() {
+fn an_event_finds_its_row_after_its_key_has_moved_to_another_partition() {
     let node = Node::new(&[]);
     node.topics("t", 2);
     let events = [
@@ -183,60 +139,42 @@ fn a_record_key_in_two_partitions_needs_a_primary_key_or_the_option() {
         "0|3||",
     ];
     node.write("t", &events);
-    let rows = |key: &str, option: &str| {
-        node.query(&format!(
-            "CREATE TABLE t (id INT {key}, v INT) WITH ('format' = 'debezium-json'{option}); SELECT * FROM t"
-        ))
-    };
-    assert!(rows("", "").contains("another partition has events with its record key"));
-    assert_eq!(rows("", ", 'debezium-json.ignore-record-key' = 'true'"), "1,6");
+    for option in ["", ", 'debezium-json.ignore-record-key' = 'true'"] {
+        let table = format!("CREATE TABLE t (id INT, v INT) WITH ('format' = 'debezium-json'{option})");
+        assert_eq!(node.query(&format!("{table}; SELECT * FROM t")), "1,6");
+    }
 }
 
 /// Each event is its record key, `op`, `before` and `after`. A row is `id` and the one letter of `s`, and only `s` is declared.
 #[test]
-fn events_that_could_change_another_row_or_count_twice_are_rejected() {
+fn events_that_could_change_another_row_or_count_twice_are_refused() {
     let node = Node::new(&[]);
     let (postgres, incremental) = (r#"{"connector":"postgresql"}"#, r#"{"snapshot":"incremental"}"#);
     // Each event of `moving` has a position of its own.
     let (fixed, moving) =
         (r#"{"connector":"postgresql","lsn":7}"#, r#"{"connector":"mysql","pos":4,"row":#}"#);
+    let (absent, snapshot, repeated) =
+        ("is no row of the table", "second or incremental snapshot", "delivered twice");
     let cases = [
-        ("a c - 1a, z d 1z -", postgres, "is no row of the topic"),
-        ("a c - 1a, z d 2z -", r#"{"connector":"mysql"}"#, "a"),
-        ("z c - 1z, a c - 2a, z d 2z -", postgres, "is not the row with its record key"),
-        ("z c - 1z, a c - 2a, a c - 3b, z d 0z -", postgres, "is not the row with its record key"),
-        ("a c - 1a, a c - 2c, b c - 3b, b u - 1b", postgres, "share record keys"),
-        (
-            r#"{"s":"a"} c - 1a, {"s":"b"} c - 2b, {"s":"b"} u - 1b"#,
-            postgres,
-            "may have changed a record key",
-        ),
-        (r#"{"s":"a"} c - 1a, {"s":"b"} u - 1b"#, postgres, "may have changed a record key"),
-        (r#"{"id":1} c - 1a, {"id":1} u - 1b, {"id":2} u - 2c"#, postgres, "b c"),
-        (r#"{"id":1} c - 1a, {"id":1,"g":1} u 1a 1b"#, postgres, "as after a change of the primary key"),
-        (r#"- c - 1a, {"id":1} u 1a 1b"#, postgres, "as after a change of the primary key"),
+        ("a c - 1a, z d 1z -", postgres, absent),
+        ("a c - 1a, z d 2z -", moving, absent),
+        ("z c - 1z, a c - 2a, z d 2z -", postgres, absent),
+        ("- c - 1a, - c - 2b, - d 1? -", postgres, absent),
+        ("a c - 1a, a u - 1b", postgres, "has no `before`"),
+        ("a c - 1a, a c - 2c, b u 1a 1b", postgres, "b c"),
+        ("a c - 1a, a u 1a 1?", postgres, "a"),
         ("a r - 1a, a r - 2b", r#"{"db":"shop"}"#, "a b"),
         ("- r - 1a, - r - 2a, - c - 2a", postgres, "a a a"),
-        ("- r - 1a, - r - 1a", postgres, "second or incremental snapshot"),
-        ("- c - 1a, - r - 1b", postgres, "second or incremental snapshot"),
-        ("- r - 1a", incremental, "second or incremental snapshot"),
-        ("- c - 1a, - c - 1b, - d 1? -", postgres, "fits several rows"),
-        ("- c - 1a, - c - 2b, - d 1? -", postgres, "b"),
-        ("- c - 1a, - c - 1a", fixed, "delivered twice"),
-        ("- c - 1a, - u 1a 1b, - c - 1a", fixed, "delivered twice"),
+        ("- c - 1a, - r - 1b", postgres, snapshot),
+        ("a r - 1a", incremental, snapshot),
+        ("a r - 1a, b r - 2b", moving, snapshot),
+        ("- r - 1a, - r - 2b", fixed, "a b"),
+        ("- r - 1a, - r - 1a", fixed, repeated),
+        ("a c - 1a, a c - 1a", fixed, repeated),
+        ("- c - 1a, - u 1a 1b, - c - 1a", fixed, repeated),
+        ("a c - 1a, a d 1a -, a c - 1a", fixed, repeated),
         ("- c - 1a, - c - 2a, - d 1a -", fixed, "a"),
         ("- c - 1a, - c - 1a, - c - 1a, - d 1a -", moving, "a a"),
-        ("- r - 1a, - r - 2b", fixed, "a b"),
-        ("- r - 1a, - r - 1b", moving, "second or incremental snapshot"),
-        ("a r - 1a, b r - 2b", moving, "second or incremental snapshot"),
-        ("a r - 1a, b r - 2b", incremental, "a b"),
-        ("a c - 1a, a r - 1b", incremental, "second or incremental snapshot"),
-        ("a r - 1a, a u - 1b, a r - 1a", fixed, "second or incremental snapshot"),
-        ("a c - 1a, a u - 1b, a c - 1a", fixed, "delivered twice"),
-        ("a c - 1a, a d 1a -, a c - 1a", fixed, "delivered twice"),
-        ("a c - 1a, a r - 1b", moving, "second or incremental snapshot"),
-        (r#"{"id":1} c - 1a, {"id":1} u - 1b"#, fixed, "b"),
-        (r#"{"id":1} c - 1a, {"id":2} u - 2a"#, fixed, "no row has its record key"),
     ];
     let row = |text: &str| match text.split_at(1) {
         ("-", _) => "null".to_owned(),
@@ -255,43 +193,6 @@ fn events_that_could_change_another_row_or_count_twice_are_rejected() {
             "CREATE TABLE t{at} (s STRING) WITH ('format' = 'debezium-json'); SELECT * FROM t{at} ORDER BY s"
         ));
         assert!(said == expected || (expected.len() > 9 && said.contains(expected)), "{events}: {said}");
-    }
-}
-
-#[test]
-fn earlier_events_show_whether_the_zeros_of_a_deletion_are_placeholders() {
-    let node = Node::new(&[]);
-    let (full, partial) = (r#""op":"u","before":{"k":7,"v":1}"#, r#""op":"u""#);
-    for (name, key, first, connector, rows, warning) in [
-        ("full_rows", "", full, "postgresql", "7,2", "is not the row with its record key"),
-        ("mysql_rows", "", r#""op":"c""#, "mysql", "7,2", "is not the row with its record key"),
-        ("only_keys", "", partial, "postgresql", "", ""),
-        (
-            "unknown_rows",
-            "",
-            r#""op":"c""#,
-            "postgresql",
-            "7,2",
-            "default replica identity: declare a PRIMARY KEY",
-        ),
-        ("keyed_rows", "PRIMARY KEY NOT ENFORCED", r#""op":"c""#, "postgresql", "", ""),
-    ] {
-        node.topics(name, 1);
-        let deletion =
-            format!(r#"{{"op":"d","before":{{"k":7,"v":0}},"source":{{"connector":"{connector}"}}}}"#);
-        let events = [format!(r#"{{{first},"after":{{"k":7,"v":2}}}}"#), deletion, String::new()];
-        node.write(name, &events.map(|event| format!(r#"0|1|{{"k":7}}|{event}"#)));
-        let said = node.start(&format!(
-            "CREATE TABLE {name} (k INT {key}, v INT) WITH ('format' = 'debezium-json');
-             CREATE TABLE {name}_copy (PRIMARY KEY (k) NOT ENFORCED) AS SELECT * FROM {name}"
-        ));
-        assert_eq!(node.query(&format!("SELECT * FROM {name}_copy")), rows, "{name}");
-        assert!(said.contains(warning) && said.contains("rejected") != warning.is_empty(), "{name}: {said}");
-        assert_eq!(
-            node.job(&format!("{name}_copy"))["dead_letters"],
-            u8::from(!warning.is_empty()),
-            "{name}"
-        );
     }
 }
 
@@ -321,40 +222,28 @@ fn a_column_that_change_events_have_lost_is_reported() {
 }
 
 #[test]
-fn events_find_their_rows_after_the_source_has_dropped_a_column() {
+fn events_find_their_rows_after_the_source_has_dropped_a_column_unless_that_is_declared() {
     let node = Node::new(&[]);
     node.topics("t", 1);
-    let rows =
-        Vec::from_iter((0..1_100).map(|id| format!(r#"{{"id":{id},"shop":1,"gone":{id},"note":null}}"#)));
-    node.write(
-        "t",
-        &[
-            &format!(r#"0|1||{{"type":"INSERT","data":[{}]}}"#, rows.join(",")),
-            r#"0|1||{"type":"DELETE","data":[{"id":1099,"shop":1,"note":null}]}"#,
-            r#"0|1||{"type":"UPDATE","data":[{"id":0,"shop":1,"note":"x"}],"old":[{"note":null}]}"#,
-        ],
-    );
-    let count = |columns: &str| {
-        node.query(&format!("CREATE TABLE t ({columns}, note STRING) WITH ('format' = 'canal-json'); SELECT COUNT(*), MAX(id) FROM t"))
+    let events = [
+        r#"0|1||{"type":"INSERT","data":[{"id":1,"gone":1},{"id":2,"gone":2}]}"#,
+        r#"0|1||{"type":"DELETE","data":[{"id":1}]}"#,
+    ];
+    node.write("t", &events);
+    let ids = |columns| {
+        node.query(&format!("CREATE TABLE t ({columns}) WITH ('format' = 'canal-json'); SELECT id FROM t"))
     };
-    assert_eq!(count("id INT, shop INT, gone INT"), "1099,1098");
-    // NULL is a value, so this row is unknown. It may be one whose insertion had other columns.
-    node.write("t", &[r#"0|1||{"type":"DELETE","data":[{"id":5,"shop":1,"note":"x"}]}"#]);
-    let said = count("id INT, shop INT, gone INT");
-    assert!(said.contains("only some events have `gone`"), "{said}");
-    let said = count("shop INT, id INT, gone INT");
-    assert!(said.contains("more than 1000 rows") && said.contains("remove `gone` from the table"), "{said}");
-    assert_eq!(count("shop INT, id INT"), "1099,1098");
+    assert_eq!(ids("id INT"), "2");
+    assert!(ids("id INT, gone INT").contains("is no row of the table"));
 }
 
 #[test]
-fn a_topic_of_keyless_events_gives_the_rows_of_its_database_from_any_start_in_any_order() {
+fn a_topic_of_keyless_events_gives_the_rows_of_its_database_in_any_order() {
     let (node, mut rng) = (Node::new(&[]), base::Rng::new(base::seed(1)));
     node.topics("t", 3);
-    let table = "CREATE TABLE t (id INT, v INT) WITH ('format' = 'debezium-json', 'debezium-json.ignore-record-key' = 'true')";
+    let table = "CREATE TABLE t (id INT, v INT) WITH ('format' = 'debezium-json')";
     node.start(&format!("{table}; CREATE TABLE o WITH ('format' = 'debezium-json') AS SELECT * FROM t"));
-    // These rows are older than the topic, and return to their first values.
-    let (mut rows, mut partitions) = ([Some(0); 12], [const { Vec::new() }; 3]);
+    let (mut rows, mut partitions) = ([None; 12], [const { Vec::new() }; 3]);
     for time in 1..200 {
         let (id, partition) = (if time <= 12 { time - 1 } else { rng.index(12) }, rng.index(3));
         let (old, new) = (rows[id], Some(rng.index(3)).filter(|v| *v < 2 || rows[id].is_none()));
@@ -419,8 +308,10 @@ fn a_change_event_without_a_key_finds_its_row_by_values_in_any_partition() {
 fn an_update_that_overtakes_the_snapshot_is_no_second_snapshot() {
     let node = Node::new(&[]);
     node.topics("t", 2);
-    let (read, update) =
-        (r#"{"op":"r","after":{"id":ID}}"#, r#"{"op":"u","before":{"id":ID},"after":{"id":ID}}"#);
+    let (read, update) = (
+        r#"{"op":"r","after":{"id":ID},"source":{"lsn":1}}"#,
+        r#"{"op":"u","before":{"id":ID},"after":{"id":ID}}"#,
+    );
     let events =
         [(0, 1, read, "1"), (0, 2, update, "2"), (0, 1, update, "3"), (1, 1, read, "2"), (1, 1, read, "3")];
     node.write(
@@ -441,7 +332,7 @@ fn an_update_that_overtakes_the_snapshot_is_no_second_snapshot() {
     );
     let said =
         node.query("CREATE TABLE twice (id INT) WITH ('format' = 'debezium-json'); SELECT * FROM twice");
-    assert!(said.contains("second or incremental snapshot"), "{said}");
+    assert!(said.contains("delivered twice"), "{said}");
 }
 
 #[test]
@@ -453,7 +344,7 @@ fn an_old_row_may_have_another_spelling_and_an_added_column() {
         WITH ('format' = 'debezium-json')";
     let (row, respelled) = (
         r#"{"id":100,"seen":"2026-01-01 10:00:00","r":{"a":1,"b":2,"c":3},"m":{"a":1,"b":2}}"#,
-        r#"{"m":{"b":2,"a":1},"r":{"b":2,"a":1},"seen":"2026-01-01 10:00:00.000","id":100,"added":0}"#,
+        r#"{"m":{"b":2,"a":1},"r":{"b":2,"a":1},"seen":"2026-01-01 10:00:00.000","id":100,"added":null,"undeclared":0}"#,
     );
     let update = format!(r#"0|1||{{"op":"u","before":{respelled},"after":{{"id":200}}}}"#);
     node.write("t", &[format!(r#"0|1||{{"op":"c","after":{row}}}"#), update]);

@@ -214,3 +214,25 @@ fn a_request_is_not_repeated_before_its_retry_after() {
     server.next();
     assert!(answered.elapsed().as_secs() >= 2);
 }
+
+#[test]
+fn only_the_owner_of_a_job_keeps_its_stored_secret() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let (address, server) = (listener.local_addr().unwrap(), Server(listener));
+    let node = Node::secure(&["super.users=User:admin;User:jana"]);
+    node.say("produce t --command-config admin", r#"{"n":1}"#);
+    let job = format!(
+        "CREATE TABLE hook WITH ('connector' = 'http', 'url' = 'http://{address}', 'http.sink.header.token' = 'hunter2') AS SELECT n FROM t"
+    );
+    let run_as = |user, sql: &str| node.script(sql, &["--command-config", user]);
+    assert!(run_as("admin", &job.replace("hunter2", "******")).1.contains("enter its value"));
+    assert_eq!(run_as("admin", &job).0, 0);
+    server.next().answer(500, "");
+    let shown = node.job("hook")["sql"].as_str().unwrap().to_owned();
+    assert!(run_as("jana", &shown).1.contains("You own no job hook"));
+    let (exit, said) =
+        run_as("admin", &shown.replace("'http',", "'http', 'http.sink.header.edited' = 'yes',"));
+    assert_eq!(exit, 0, "{said}");
+    let request = std::iter::repeat_with(|| server.next()).find(|one| one.head.contains("edited")).unwrap();
+    assert_eq!(header(&request.head, "token"), "hunter2");
+}

@@ -42,8 +42,8 @@ pub(super) struct Job {
     pub(super) node: Node,
     pub(super) task: Task,
     bug: &'static str,
-    /// A worker of release 0.1.0, to start in place of this build's.
-    pub(super) earlier: Option<std::path::PathBuf>,
+    /// The version and the worker of an earlier release, to start in place of this build's.
+    pub(super) earlier: Option<(&'static str, String)>,
 }
 
 /// Holds a step of the worker's transactions, and all after it. Each request and each response is one.
@@ -111,7 +111,7 @@ impl Job {
             serde_json::from_str(&node.say("topic describe state --output json", "")).unwrap();
         let definition = serde_json::json!({
             "statement": format!("CREATE TABLE `out` AS {query}"), "relations": [format!("CREATE TABLE t {table}")],
-            "topics": {}, "on_error": "skip", "ttl_millis": null, "generation": 0,
+            "topics": {}, "on_error": "skip", "ttl_millis": null, "generation": 0, "format": 2, "began_in_format_2": true,
         });
         let task = Task {
             name: "j".to_owned(),
@@ -129,7 +129,7 @@ impl Job {
             is_guard: false,
             undeleted: Vec::new(),
             has_committed: false,
-            level: jobs::REPLICATION_LEVEL,
+            level: jobs::REVISION_LEVEL,
             command: None,
         };
         Self { node, task, bug, earlier: None }
@@ -151,7 +151,7 @@ impl Job {
         });
         let directory = self.node.data.path().join("stores").join(store).display().to_string();
         let request = Request {
-            version: self.earlier.as_ref().map_or(VERSION, |_| "0.1.0").to_owned(),
+            version: self.earlier.as_ref().map_or(VERSION, |(version, _)| version).to_owned(),
             memory_bytes: 512 << 20,
             cluster: Some(Cluster {
                 bootstrap: self.node.kafka.clone(),
@@ -162,9 +162,10 @@ impl Job {
             job: Some(Task { directory, ..self.task.clone() }),
             ..Request::default()
         };
-        let mut command = Command::new(
-            self.earlier.clone().unwrap_or_else(|| Path::new(OTTLA).with_file_name(jobs::process::PROGRAM)),
-        );
+        let mut command = Command::new(self.earlier.as_ref().map_or_else(
+            || Path::new(OTTLA).with_file_name(jobs::process::PROGRAM),
+            |(_, path)| path.into(),
+        ));
         command.env("OTTLA_PLANTED", self.bug).stdin(Stdio::piped()).stdout(Stdio::piped());
         let (mut process, parent) = (command.spawn().unwrap(), shared.clone());
         let (mut replies, events) =
@@ -179,6 +180,13 @@ impl Job {
             parent.change(|seen| seen.has_ended = true);
         });
         Driven { process, shared, _socket: unique }
+    }
+
+    /// Changes the definition, as another release would have stored it.
+    pub(super) fn edit(&mut self, edit: impl FnOnce(&mut serde_json::Map<String, serde_json::Value>)) {
+        let mut definition = serde_json::from_str(&self.task.definition).unwrap();
+        edit(&mut definition);
+        self.task.definition = serde_json::json!(definition).to_string();
     }
 
     /// The committed values of the output.

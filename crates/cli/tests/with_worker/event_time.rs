@@ -63,7 +63,7 @@ fn local_times_may_be_ahead_and_losses_are_reported_everywhere() {
         let (_, output, error) = run(&mut node.command(command), "");
         let said = output + &error;
         assert!(
-            ["1 recent record was late", "Raise the delay", "A rebuild needs a new target"]
+            ["1 record was late", "Raise the delay", "A rebuild needs a new target"]
                 .iter()
                 .all(|part| said.contains(part)),
             "{said}"
@@ -164,17 +164,22 @@ fn a_burst_passes_a_job_that_keeps_its_partitions_and_lacks_the_event_time() {
 }
 
 #[test]
-fn a_job_of_an_earlier_release_keeps_its_timestamps_and_the_spelling_of_json() {
-    let job = super::driven::Job::new(
-        "(n INT, j STRING, ts AS TO_TIMESTAMP_LTZ(n, 0), WATERMARK FOR ts AS ts)",
-        "SELECT j FROM t GROUP BY j, TUMBLE(ts, INTERVAL '1' MINUTE)",
-        "",
+fn a_watermark_that_follows_the_clock_makes_up_for_a_pause() {
+    let node = Node::new(&[]);
+    node.topics("t", 1);
+    node.write("t", &[r#"0|1000|k|{"n":1}"#]);
+    node.start(
+        "CREATE TABLE counts AS SELECT COUNT(*) AS n FROM t GROUP BY TUMBLE($rowtime, INTERVAL '1' HOUR)",
     );
-    job.node.say("produce t", "{\"n\":1,\"j\":[1, 2]}\n{\"n\":70}\n");
-    job.start("a", None).until(|seen| {
-        seen.has_read(2) && seen.status.frontier.as_ref().is_some_and(|frontier| frontier.drops_event_time)
-    });
-    assert_eq!(job.node.query("SELECT CHAR_LENGTH(j), YEAR($rowtime) > 1970 FROM `out`"), "6,true");
+    let watermark = |job: &serde_json::Value| job["watermark_ms"].as_i64().unwrap_or(0);
+    node.say("job pause counts", "");
+    let paused = watermark(&node.job("counts"));
+    #[expect(clippy::disallowed_methods, reason = "the test is about the time that passes")]
+    std::thread::sleep(std::time::Duration::from_secs(20));
+    node.say("job resume counts", "");
+    // Otherwise its first step would be the 10 seconds for which it is idle, and held after the restart.
+    let first = eventually(|| node.job("counts"), |job| watermark(job) > paused + 8_000);
+    assert!(watermark(&first) >= paused + 20_000, "{paused} {first}");
 }
 
 #[test]

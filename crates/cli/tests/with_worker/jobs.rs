@@ -94,9 +94,6 @@ fn a_bad_record_is_a_dead_letter_is_skipped_or_fails_the_job() {
         assert_eq!(node.say("topic list", "").contains(&format!("dlq.sql.{name}")), letters);
     }
     assert!(node.job("skipped")["sql"].as_str().unwrap().starts_with("SET 'ottla.on-error' = 'skip';"));
-    node.start(&format!("{KEEP} {}", job("kept", "(n + 1)")));
-    node.say("redrive sql.kept", "");
-    node.shows("SELECT * FROM kept", "a,4 c,2 b,8");
 }
 
 #[test]

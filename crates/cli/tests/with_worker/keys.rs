@@ -1,6 +1,7 @@
 //! The decoded primary key identifies a row, in queries and in jobs.
 
 use super::node::Node;
+use crate::harness::{eventually, run};
 
 pub(super) const TABLE: &str = "CREATE TABLE t (id INT, v INT, PRIMARY KEY (id) NOT ENFORCED)";
 
@@ -28,8 +29,7 @@ fn spellings_and_partitions_do_not_matter() {
     check(&node, "1,10 2,1 3,1 4,1", "13");
     node.write("t", &[r#"0|4|{"id": 1}|{"id":1,"v":20}"#, r#"0|6|{ "id" : "2" }|"#]);
     check(&node, "1,20 3,1 4,1", "22");
-    let (_, _, warning) =
-        crate::harness::run(&mut node.command(&["topic", "alter", "t", "--partitions", "3"]), "");
+    let (_, _, warning) = run(&mut node.command(&["topic", "alter", "t", "--partitions", "3"]), "");
     assert!(warning.contains("keys will move"), "{warning}");
     node.restart(|_| ());
     node.write(
@@ -141,4 +141,46 @@ fn a_second_snapshot_is_a_warning_with_a_primary_key() {
     let (exit, said) =
         node.script(&format!("{TABLE} WITH ('format' = 'debezium-json'); SELECT * FROM t"), &[]);
     assert!(exit == 0 && said.contains("a second snapshot does not report"), "{said}");
+}
+
+#[test]
+fn a_record_key_is_one_row_after_its_topic_has_grown() {
+    let node = Node::new(&[]);
+    node.say("topic create t -p 1 --config cleanup.policy=compact", "");
+    let write = |v| {
+        node.say("produce t -K |", &String::from_iter((0..100).map(|key| format!("{key}|{{\"v\":{v}}}\n"))))
+    };
+    write(1);
+    node.start("CREATE TABLE copied AS SELECT * FROM t; CREATE TABLE total AS SELECT COUNT(*) AS n, SUM(v) AS s FROM t");
+    node.say("topic alter t -p 4", "");
+    write(2);
+    node.say("produce t -Z -K |", &String::from_iter((0..10).map(|key| format!("{key}|\n"))));
+    assert_eq!(node.query("SELECT COUNT(*), SUM(v) FROM t"), "90,180");
+    node.shows("SELECT * FROM total", "90,180");
+    node.shows("SELECT COUNT(*), SUM(v) FROM copied", "90,180");
+}
+
+#[test]
+fn a_job_stops_if_compaction_may_have_removed_a_tombstone_that_it_has_not_read() {
+    let node = Node::new(&["log.cleaner.backoff.ms=100"]);
+    let settings = [
+        "cleanup.policy=compact",
+        "delete.retention.ms=1000",
+        "segment.ms=100",
+        "min.cleanable.dirty.ratio=0",
+    ];
+    node.say(&format!("topic create t -p 1 --config {}", settings.join(" --config ")), "");
+    node.say("produce t -K |", "gone|{\"v\":1}\n");
+    let job = "CREATE OR REPLACE TABLE total AS SELECT SUM(v) AS s FROM t";
+    node.start(job);
+    node.say("job pause total", "");
+    node.say("produce t -Z -K |", "gone|\n");
+    eventually(
+        || node.say("produce t -K |", "kept|{\"v\":10}\n") + &node.records("t", "%k,"),
+        |keys| !keys.contains("gone"),
+    );
+    run(&mut node.command(&["job", "resume", "total"]), "");
+    node.becomes("total", "failed", "delete.retention.ms");
+    assert_eq!(node.script(job, &["--rebuild", "--wait"]).0, 0);
+    assert_eq!(node.query("SELECT * FROM total"), "10");
 }

@@ -280,3 +280,41 @@ fn a_script_that_waits_may_start_a_child_before_its_parent() {
     let (exit, said) = site.node.script(&script, &["--wait"]);
     assert_eq!((exit, site.psql("TABLE copy.child")), (0, "1".to_owned()), "{said}");
 }
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn rows_without_a_key_are_written_once_across_crashes_or_not_at_all() {
+    const ROWS: usize = 3_000;
+    let mut site = Site::new(&[]);
+    // The job is slow enough to be killed between a delivery and its next commit.
+    site.psql(
+        "CREATE TABLE copy.t (n int CHECK (pg_sleep(0.001) IS NOT NULL)); CREATE TABLE copy.loose (n int)",
+    );
+    site.node.say("produce numbers", &"{\"n\":1}\n".repeat(ROWS));
+    let job = |table: &str, option: &str| {
+        format!(
+            "CREATE TABLE {table} WITH ('connector' = 'jdbc', 'username' = 'writer', 'url' = '{}', 'table-name' = 'copy.{table}'{option})
+             AS SELECT n FROM numbers",
+            site.url()
+        )
+    };
+    site.node.start(&job("loose", ", 'sink.delivery-guarantee' = 'at-least-once'"));
+    site.node.script(&job("t", ""), &[]);
+    let detail = site.node.becomes("t", "waiting", "_ottla_deliveries")["detail"].clone();
+    let create = detail.as_str().unwrap().split_once("Run ").unwrap().1.split_once(", and GRANT").unwrap().0;
+    assert_eq!(
+        ["t", "loose"].map(|table| site.psql(&format!("SELECT count(*) FROM copy.{table}"))),
+        ["0", "3000"]
+    );
+    site.psql(create);
+    let count = |site: &Site| site.psql("SELECT count(*) FROM copy.t").parse::<usize>().unwrap();
+    for _ in 0..3 {
+        let before = count(&site);
+        eventually(|| count(&site), |now| *now > before || *now >= ROWS);
+        site.node.restart(|_| ());
+    }
+    eventually(|| site.node.job("t"), |job| job["rows_out"] == ROWS && job["lag"] == 0);
+    assert_eq!(count(&site), ROWS);
+    site.node.say("produce numbers", r#"{"n":2}"#);
+    site.shows("SELECT sum(cardinality(ids)) FROM copy._ottla_deliveries", "1");
+}

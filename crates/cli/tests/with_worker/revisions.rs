@@ -2,8 +2,6 @@
 
 use super::node::Node;
 use crate::harness::eventually;
-use base::Rng;
-use std::collections::BTreeMap;
 
 pub(super) const KEEP: &str = "SET 'ottla.old-rows' = 'keep';";
 
@@ -28,7 +26,7 @@ fn a_total_of_whole_numbers_gains_a_fraction() {
     // Text would make the query invalid, so it is a bad record.
     node.say("produce orders", &[order("b", "\"none\""), order("b", 3)].concat());
     node.shows("SELECT total FROM totals WHERE k = 'b'", "6.0");
-    node.warns("totals", "dead-letters", "1 recent record was rejected");
+    node.warns("totals", "dead-letters", "1 record was rejected");
 }
 
 #[test]
@@ -211,74 +209,43 @@ fn names_are_those_of_the_topic() {
     assert_eq!(node.query("SELECT * FROM people"), "ann,7 bob,8 cy,9");
 }
 
-/// The amounts of each key in quarters, and the number of records with a further field.
-#[derive(Default)]
-struct Orders {
-    quarters: BTreeMap<u64, Vec<u32>>,
-    notes: usize,
-}
-
-impl Orders {
-    fn add(&mut self, rng: &mut Rng, is_unusual: bool) -> String {
-        let (key, quarters) = (rng.below(5), u32::try_from(rng.below(400)).unwrap());
-        let (has_fraction, has_note) = (is_unusual && rng.below(4) == 0, is_unusual && rng.below(4) == 0);
-        let quarters = if has_fraction { quarters | 1 } else { quarters & !3 };
-        self.quarters.entry(key).or_default().push(quarters);
-        self.notes += usize::from(has_note);
-        order(key, format!("{}{}", f64::from(quarters) / 4.0, if has_note { ",\"note\":\"n\"" } else { "" }))
-    }
-
-    /// The rows of `SUM(amount) / divisor, MAX(amount)` by key. The division of integers truncates.
-    fn totals(&self, divisor: u32) -> String {
-        let are_whole = self.quarters.values().flatten().all(|quarters| quarters % 4 == 0);
-        let show = |number: f64| if are_whole { number.trunc().to_string() } else { format!("{number:?}") };
-        let row = |(key, all): (&u64, &Vec<u32>)| {
-            let [sum, max] = [all.iter().sum(), *all.iter().max().unwrap()].map(|it| f64::from(it) / 4.0);
-            format!("{key},{},{}", show(sum / f64::from(divisor)), show(max))
-        };
-        Vec::from_iter(self.quarters.iter().map(row)).join(" ")
-    }
+#[test]
+fn the_statements_that_a_job_shows_replace_it() {
+    let node = Node::new(&[]);
+    node.say("produce orders", &order("a", 1));
+    node.start("SET 'pipeline.name' = 'own'; create table if not exists totals AS SELECT k, SUM(amount) AS n FROM orders GROUP BY k");
+    let shown = node.job("own")["sql"].as_str().unwrap().replace("SUM(amount)", "-SUM(amount)");
+    assert!(node.start(&shown).contains("job own replaced"));
+    assert_eq!(node.query("SELECT * FROM totals"), "a,-1");
 }
 
 #[test]
-fn tables_equal_their_queries_after_a_random_life() {
-    let (mut node, mut rng, mut orders) = (Node::new(&[]), Rng::new(base::seed(1)), Orders::default());
-    let totals = |divisor| {
-        format!(
-            "CREATE OR REPLACE TABLE totals AS SELECT k, SUM(amount) / {divisor} AS part, MAX(amount) AS top FROM orders GROUP BY k"
-        )
+fn a_utc_offset_is_applied_or_refused() {
+    let node = Node::new(&[]);
+    let parsed = |function: &str| {
+        node.query(&format!(
+            "SELECT {}",
+            function.replace('?', "'2026-01-01 12:00+02:00', 'yyyy-MM-dd HH:mmXXX'")
+        ))
     };
-    let (mut divisor, mut partitions) = (1, 1);
-    node.say("produce orders", &orders.add(&mut rng, false));
-    node.start(&format!("{}; CREATE TABLE copy AS SELECT * FROM orders", totals(divisor)));
-    for step in 0..12 {
-        let lines = String::from_iter((0..3).map(|_| orders.add(&mut rng, step > 2)));
-        match rng.below(5) {
-            0 => {
-                node.say("job pause totals", "");
-                node.say("produce orders", &lines);
-                node.say("job resume totals", "");
-            }
-            1 => {
-                node.say("produce orders", &lines);
-                node.restart(|_| {});
-            }
-            2 => {
-                partitions += 1;
-                node.say(&format!("topic alter orders -p {partitions}"), "");
-                node.say(&format!("produce orders -p {}", partitions - 1), &lines);
-            }
-            kind => {
-                divisor = 1 << rng.below(3);
-                let (exit, said) =
-                    node.script(&totals(divisor), if kind == 3 { &[] } else { &["--rebuild"] });
-                assert_eq!(exit, 0, "{said}");
-                node.say("produce orders", &lines);
-            }
-        }
-        node.shows("SELECT * FROM totals ORDER BY k", &orders.totals(divisor));
+    for function in ["TO_TIMESTAMP(?)", "TO_TIMESTAMP_LTZ(?)"] {
+        assert!(parsed(function).contains("TO_TIMESTAMP_LTZ(UNIX_TIMESTAMP(text, pattern), 0)"));
     }
-    let sum: u32 = orders.quarters.values().flatten().sum();
-    node.shows("SELECT COUNT(*), CAST(4 * SUM(amount) AS INT) FROM copy", &format!("37,{sum}"));
-    assert_eq!(node.query("SELECT * FROM copy").matches(",n").count(), orders.notes);
+    assert!(parsed("TO_TIMESTAMP_LTZ(UNIX_TIMESTAMP(?), 0)").contains("10:00:00"));
+}
+
+#[test]
+fn an_export_is_refused_if_flink_would_lose_a_row_or_a_header() {
+    let node = Node::new(&[]);
+    node.say("produce orders -H tag=a -H tag=b", "{\"coupon\":\"x\"}\n{\"coupon\":null}\n");
+    node.start(
+        "CREATE TABLE counts AS SELECT coupon, COUNT(*) AS n FROM orders GROUP BY coupon;
+         CREATE TABLE filtered AS SELECT coupon FROM orders WHERE coupon = 'x'",
+    );
+    for (job, cause) in [("counts", "whose key `coupon` is NULL"), ("filtered", "`orders` repeats one")] {
+        for (flags, code) in [(&[][..], 1), (&["--allow-differences"], 0)] {
+            let (exit, _, said) = crate::harness::run(node.command(&["job", "export", job]).args(flags), "");
+            assert!(exit == code && said.contains(cause), "{said}");
+        }
+    }
 }

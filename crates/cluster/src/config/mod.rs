@@ -82,7 +82,8 @@ pub use restore::{
 pub use review::{Review, data_dirs, review};
 pub use schema_ids::{SCHEMA_IDS_KEY, SchemaIds};
 pub use schemas::{SchemaCheck, SchemaChecks, SubjectName};
-pub use sql_job::{FORMER_SOURCES_LEVEL, JobOwner, SQL_COMMANDS_LEVEL, SQL_JOBS_LEVEL, SqlJob};
+pub(crate) use sql_job::FORMER_SOURCES_LEVEL;
+pub use sql_job::{JobOwner, SQL_COMMANDS_LEVEL, SQL_JOBS_LEVEL, SqlJob};
 pub use stores::store_key;
 pub use throttle::{
     FOLLOWER_RATE_KEY, FOLLOWER_THROTTLED_KEY, LEADER_RATE_KEY, LEADER_THROTTLED_KEY, ThrottleRates,

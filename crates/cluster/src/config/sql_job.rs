@@ -15,7 +15,7 @@ pub const SQL_JOBS_LEVEL: i16 = 6;
 /// The one from which every node passes commands to its workers.
 pub const SQL_COMMANDS_LEVEL: i16 = 10;
 /// The one from which every node keeps the former sources of a job, and protects their secrets.
-pub const FORMER_SOURCES_LEVEL: i16 = 11;
+pub(crate) const FORMER_SOURCES_LEVEL: i16 = 11;
 /// The keys of a former revision are `former.REVISION.KEY`.
 const FORMER: &str = "former.";
 

@@ -70,7 +70,7 @@ fn format(name: &str, arguments: Vec<Typed>) -> Result<Option<Typed>> {
     call.infallible().apply([time]).map(Some)
 }
 
-/// Text that does not fit the pattern gives NULL. A UTC offset in it is ignored.
+/// Text that does not fit the pattern gives NULL. Flink would ignore a UTC offset, so only a date may have one.
 fn parse(name: &str, arguments: Vec<Typed>) -> Result<Option<Typed>> {
     let Some((value, text)) = with_pattern(arguments)?.filter(|(value, _)| value.is(&DataType::Utf8)) else {
         return Ok(None);
@@ -78,6 +78,12 @@ fn parse(name: &str, arguments: Vec<Typed>) -> Result<Option<Typed>> {
     let is_date = name == "TO_DATE";
     let syntax = if is_date { Syntax::SimpleDateFormat } else { Syntax::DateTimeFormatter };
     let pattern = text.as_deref().map(|text| Pattern::for_parsing(text, syntax)).transpose()?;
+    if !is_date && pattern.as_ref().is_some_and(Pattern::has_offset) {
+        return Err(Error::new(
+            "this function would ignore the UTC offset of its pattern: TO_TIMESTAMP_LTZ(UNIX_TIMESTAMP(text, pattern), 0) applies it. \
+             For fractions of a second in ISO 8601, declare the column as TIMESTAMP_LTZ",
+        ));
+    }
     let result = if is_date { DataType::Date32 } else { types::timestamp(TimeUnit::Millisecond, false) };
     let call = Call::new(format!("{name} '{}'", text.unwrap_or_default()), result.clone(), move |arrays| {
         let standard = text::parse_sql_timestamp;

@@ -7,7 +7,7 @@ use broker::{Action, CLUSTER_NAME, Caller, Operation, Principal, ResourceType};
 use cluster::config::{JobOwner, SqlJob};
 use cluster::controller::OTTLA_VERSION;
 use jobs::protocol::{Event, Request, Task};
-use jobs::{FORMAT_2_LEVEL, State, Status, Upstream, Warning, WarningKind};
+use jobs::{State, Status, Upstream, Warning, WarningKind};
 use std::convert::Infallible;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -195,9 +195,7 @@ impl Runner {
                 Some(Event::Status(_)) if may_connect && !self.may_connect(&worker.caller) => {
                     return End::Retry("its owner has lost the permission Alter on the cluster".to_owned());
                 }
-                Some(Event::Status(_))
-                    if self.level < self.finalized_level() && self.finalized_level() >= FORMAT_2_LEVEL =>
-                {
+                Some(Event::Status(_)) if self.level < self.finalized_level() => {
                     return End::Retry("the upgrade is finalized, so it migrates its state".to_owned());
                 }
                 Some(Event::Status(status)) => {

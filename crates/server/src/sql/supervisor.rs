@@ -7,8 +7,7 @@ use crate::router::End;
 use crate::thread;
 use base::PartitionIndex;
 use broker::View;
-use cluster::config::{FORMER_SOURCES_LEVEL, SqlJob};
-use cluster::controller::OTTLA_VERSION;
+use cluster::config::SqlJob;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -51,8 +50,6 @@ struct Supervisor {
 /// A former revision of a running job, whose slots are being dropped.
 struct Release {
     job: SqlJob,
-    /// Whether the metadata has it. Below `FORMER_SOURCES_LEVEL` only this node knows it.
-    is_stored: bool,
     task: JoinHandle<()>,
 }
 
@@ -119,8 +116,6 @@ impl Supervisor {
         let (name, released) = (&old.name, old.released_by(successor));
         if successor.is_some() {
             self.node.shared.sql_jobs.remove(name);
-            let is_lost = view.image.feature_level(OTTLA_VERSION) < FORMER_SOURCES_LEVEL;
-            released.filter(|_| is_lost).into_iter().for_each(|job| self.release(job, false));
             return;
         }
         let former = self.end_releases(|release| release.job.name == *name).await;
@@ -135,29 +130,21 @@ impl Supervisor {
 
     /// Starts and stops the releases of the jobs that run here.
     async fn release_former(&mut self, led: &BTreeMap<String, SqlJob>) {
-        let is_over = |Release { job, is_stored, task }: &Release| match led.get(&job.name) {
-            Some(new) if *is_stored => !new.former.contains(job),
-            Some(new) => task.is_finished() || job.inputs.iter().any(|input| new.inputs.contains(input)),
-            None => true,
-        };
+        let is_over =
+            |Release { job, .. }: &Release| led.get(&job.name).is_none_or(|new| !new.former.contains(job));
         self.end_releases(is_over).await;
         for job in led.values().flat_map(|job| &job.former) {
             if !self.releasing.iter().any(|release| release.job == *job) {
-                self.release(job.clone(), true);
+                let task = tokio::spawn(release::of_former(self.runner(job.clone())));
+                self.releasing.push(Release { job: job.clone(), task });
             }
         }
-    }
-
-    fn release(&mut self, job: SqlJob, is_stored: bool) {
-        let task = tokio::spawn(release::of_former(self.runner(job.clone())));
-        self.releasing.push(Release { job, is_stored, task });
     }
 
     /// Returns the revisions whose release has not succeeded.
     async fn end_releases(&mut self, is_over: impl Fn(&Release) -> bool) -> Vec<SqlJob> {
         let mut left = Vec::new();
-        for Release { job, task, .. } in
-            Vec::from_iter(self.releasing.extract_if(.., |release| is_over(release)))
+        for Release { job, task } in Vec::from_iter(self.releasing.extract_if(.., |release| is_over(release)))
         {
             task.abort();
             left.extend(task.await.is_err().then_some(job));

@@ -75,6 +75,14 @@ pub(super) fn in_rows(export: &Export<'_>, job: &Job, relations: &Relations) -> 
     });
     let mut all: Vec<_> = versioned.chain(with_metadata).chain(resolved).chain(in_times(job)).collect();
     all.extend(job.inputs().filter_map(|table| in_events(export, table)));
+    all.extend(export.facts(&job.target.topic).null_key.map(|column| {
+        format!("Flink stops at a row whose key `{column}` is NULL: give it a value with COALESCE, or filter it out")
+    }));
+    let repeating =
+        job.inputs().filter(|table| carries_headers(job) && export.facts(&table.topic).repeats_headers);
+    all.extend(repeating.map(|table| {
+        format!("Flink keeps only the last header with a name, and `{}` repeats one", table.name)
+    }));
     all.extend(job.divergences.iter().map(|&text| text.to_owned()));
     all.dedup();
     if all.is_empty() || export.allows_differences {
@@ -84,6 +92,11 @@ pub(super) fn in_rows(export: &Export<'_>, job: &Job, relations: &Relations) -> 
         "the job is not exported, because its result could change: {}. --allow-differences exports it all the same",
         all.join("; ")
     )))
+}
+
+/// Whether the records that a job writes have the headers of those that it reads.
+pub(super) fn carries_headers(job: &Job) -> bool {
+    !job.is_stateful() && !job.query.is_updating && job.target.connector.is_topic()
 }
 
 /// Whether Flink rejects an update of the table without the old row, which a job finds by its key.
@@ -96,7 +109,7 @@ fn in_events(export: &Export<'_>, table: &Table) -> Option<String> {
     let (name, facts) = (&table.name, export.facts(&table.topic));
     if table.envelope().is_some() && table.key.is_empty() {
         Some(format!(
-            "`{name}` has no PRIMARY KEY, so Flink counts wrongly if its topic begins mid-stream, repeats events or changes columns"
+            "`{name}` has no PRIMARY KEY, so Flink counts wrongly where the job would stop: if its topic begins mid-stream, repeats events or changes columns"
         ))
     } else {
         (needs_before(table) && (facts.lacks_before || table.value.is("ignore-parse-errors"))).then(|| {
@@ -157,6 +170,8 @@ pub(super) fn warnings(job: &Job, target: &Table) -> impl Iterator<Item = String
             "in a table with updates, Flink takes a bad value for NULL, and a replay lacks the versions that compaction has removed",
         ),
         (job.inputs().any(needs_before), "Flink stops at a change event that is malformed or lacks `before`"),
+        (job.is_stateful() && !target.key.is_empty(), "Flink stops at a row whose key is NULL"),
+        (carries_headers(job), "Flink keeps only the last header with a name"),
         (!target.connector.is_topic(), "fill in the secrets of the sink, and add its connector to Flink"),
         (
             true,

@@ -52,6 +52,10 @@ pub struct TopicFacts {
     pub has_defaults: bool,
     /// Whether a key is not a JSON object with the primary key.
     pub has_opaque_keys: bool,
+    /// A column of the primary key that is NULL in some row.
+    pub null_key: Option<String>,
+    /// Whether a record has two headers with one name.
+    pub repeats_headers: bool,
     /// Whether a key is in another partition than Kafka's default partitioner chooses.
     pub has_misplaced_keys: bool,
 }

@@ -165,7 +165,7 @@ impl Export<'_> {
                 },
             );
         }
-        if !job.is_stateful() && !job.query.is_updating && job.target.connector.is_topic() {
+        if differences::carries_headers(job) {
             let kept = [Hidden::Rowtime, Hidden::Headers]
                 .map(Hidden::name)
                 .into_iter()
@@ -199,7 +199,7 @@ impl Export<'_> {
             let format = (table.connector == Connector::Http).then(|| owned(("format", "json")));
             return Ok([owned(("connector", name))]
                 .into_iter()
-                .chain(table.options.clone())
+                .chain(table.options.clone().into_iter().filter(|(key, _)| key != crate::DELIVERY_OPTION))
                 .chain(format)
                 .collect());
         }

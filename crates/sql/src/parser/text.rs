@@ -1,10 +1,7 @@
 //! The text of statements: cutting it from a script, and writing names and literals.
 
 use datafusion_sql::sqlparser::tokenizer::{Location, Span, Token, TokenWithSpan};
-use input::sql_options::is_secret;
-
-/// What stands for a secret.
-const REDACTED: &str = "'******'";
+use input::sql_options::{REDACTED, is_secret};
 
 /// A script in which the positions of tokens can be found.
 pub(crate) struct Script<'a> {
@@ -41,7 +38,7 @@ impl<'a> Script<'a> {
     pub(super) fn redacted(&self, tokens: &[TokenWithSpan]) -> String {
         let is_secret_option = |three: &&[TokenWithSpan]| matches!([&three[0].token, &three[1].token, &three[2].token], [Token::SingleQuotedString(key), Token::Eq, Token::SingleQuotedString(_)] if is_secret(key));
         let secrets =
-            tokens.windows(3).filter(is_secret_option).map(|three| (three[2].span, REDACTED.to_owned()));
+            tokens.windows(3).filter(is_secret_option).map(|three| (three[2].span, literal(REDACTED)));
         self.edited(Span::union_iter(tokens.iter().map(|token| token.span)), secrets)
     }
 }

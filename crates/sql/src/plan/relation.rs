@@ -145,7 +145,7 @@ impl Planner<'_> {
             }
             all.push(named(value));
         }
-        table.may_share_keys = true;
+        table.is_declared_by_user = true;
         table.has_watermark = definition.watermark.is_some();
         table.delay_millis = definition.watermark.as_ref().and_then(delay_millis);
         table.idle_millis = table.idle_millis.or(self.settings.idle_millis);

@@ -79,7 +79,7 @@ impl Job {
                 other.fields().iter().any(|old| old.name() == field.name() && old != field)
             };
             let decodes_alike = own.value.reader_id == other.value.reader_id
-                && (!(own.needs_format_2() || other.needs_format_2())
+                && (!(own.has_layout_options() || other.has_layout_options())
                     || own.declaration() == other.declaration());
             !own.is_updating() || (decodes_alike && !own.fields().iter().any(is_retyped))
         };

@@ -49,8 +49,6 @@ pub struct Job {
     pub zone: Zone,
     /// The columns of the target, and `$rowtime`, to which its watermark applies.
     pub event_times: Vec<String>,
-    /// Whether its records get the clock as their timestamp, even if their rows have an event time.
-    pub stamps_clock: bool,
     /// Whether each column of the result can differ between a row and its retraction.
     pub volatile: Vec<bool>,
     /// The columns that `INSERT INTO` gives by default, with metadata under the names of hidden columns.
@@ -71,12 +69,6 @@ impl Job {
     #[must_use]
     pub fn is_stateful(&self) -> bool {
         !self.query.stateful.is_empty()
-    }
-
-    /// Whether it has operators or options that releases before `ottla.version` 9 lack.
-    #[must_use]
-    pub fn needs_format_2(&self) -> bool {
-        self.query.needs_format_2 || self.inputs().chain([&self.target]).any(Table::needs_format_2)
     }
 
     /// The tables that it reads.
@@ -146,7 +138,6 @@ impl Planner<'_> {
             plan: plan.display_indent().to_string(),
             zone: self.settings.zone,
             event_times: event_times(&plan, &query),
-            stamps_clock: false,
             volatile: volatile(&plan),
             window_end: window_end(&plan, &query),
             written,

@@ -302,7 +302,7 @@ impl Session {
                 .iter()
                 .filter_map(|(name, table)| Some((name.clone(), table.value.reader_id?)))
                 .collect(),
-            ..Definition::default()
+            ..Definition::latest()
         };
         let secrets = job.secrets().map(|(key, value)| (key, value.clone())).collect();
         Ok(NewJob {
@@ -325,7 +325,7 @@ impl Session {
         let secrets = options.iter().filter(|option| is_secret(&option.key));
         Ok(NewJob {
             name: plain_name(&name.value),
-            definition: Definition { statement, is_replication: true, ..Definition::default() },
+            definition: Definition { statement, is_replication: true, ..Definition::latest() },
             secrets: secrets.map(|option| (option.key.clone(), option.value.clone())).collect(),
             if_exists,
             waits: self.settings.waits,

@@ -3,7 +3,6 @@
 use super::interface::{Connector, Message, Outcome, Sent, Sink};
 use super::web::{Address, CONCURRENCY_MAX, Client};
 use crate::clock;
-use crate::connector::targets::Targets;
 use crate::format::key_of;
 use crate::stop::Stop;
 use bytes::Bytes;
@@ -12,6 +11,7 @@ use sql::{Error, Result, Table};
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
+use worker_base::targets::Targets;
 
 /// These are about the endpoint, the credentials or the moment. The other 4xx statuses reject the row.
 const RETRIED: [u16; 13] = [401, 402, 403, 404, 405, 407, 408, 410, 421, 423, 425, 426, 429];

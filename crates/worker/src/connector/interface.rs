@@ -136,6 +136,14 @@ pub(crate) trait Sink {
         Vec::new()
     }
 
+    /// Whether the target records which messages it has, so that a repeated one is skipped.
+    fn records_deliveries(&self) -> bool {
+        false
+    }
+
+    /// No message with a lower version can come again. A [retry](Message::is_retry) counts as version `i64::MAX - 1`.
+    fn forget_deliveries(&mut self, _below: i64) {}
+
     /// Takes the outputs of all jobs that capture tables, if its own job does.
     fn set_peers(&mut self, _: Vec<String>) {}
 }

@@ -1,17 +1,14 @@
 //! The connectors to other systems. Values and names from records are only ever data in their requests.
 
-mod authorities;
-mod excerpt;
 mod http;
 mod index_name;
 mod interface;
 mod opensearch;
-pub(crate) mod postgres;
-mod targets;
+mod postgres;
 mod web;
 
+pub(crate) use self::postgres::{Captured, Stored};
 pub(crate) use interface::{Connector, Message, Outcome, Sent, Sink, Source};
-pub(crate) use postgres::{Captured, Stored};
 
 /// `None` for a topic.
 pub(crate) fn of(table: &sql::Table) -> Option<&'static dyn Connector> {

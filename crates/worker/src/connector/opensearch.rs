@@ -1,16 +1,16 @@
 //! The connector `opensearch`: `_bulk` requests with external versions, so that a repeated or a delayed one changes nothing.
 
-use super::excerpt::excerpt;
 use super::index_name::IndexName;
 use super::interface::{Connector, Message, Outcome, Sent, Sink};
 use super::web::{Address, Client};
 use crate::clock;
-use crate::connector::targets::Targets;
 use crate::stop::Stop;
 use formats::json_text::JsonText;
 use jobs::protocol::Task;
 use serde_json::{Value, json};
 use sql::{Error, Result, Table};
+use worker_base::excerpt::excerpt;
+use worker_base::targets::Targets;
 
 /// The longest id of a document. A longer one would fail the whole request.
 const ID_BYTES_MAX: usize = 512;

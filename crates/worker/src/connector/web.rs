@@ -1,9 +1,6 @@
 //! POST requests to an allowed target, without proxies and redirects.
 
-use super::authorities;
-use super::excerpt::excerpt;
 use crate::clock;
-use crate::connector::targets::Targets;
 use crate::stop::Stop;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -15,6 +12,9 @@ use ureq::http::{HeaderMap, HeaderName, HeaderValue, Uri, header};
 use ureq::tls::{Certificate, RootCerts, TlsConfig};
 use ureq::unversioned::resolver::{ResolvedSocketAddrs, Resolver};
 use ureq::unversioned::transport::{DefaultConnector, NextTimeout};
+use worker_base::authorities;
+use worker_base::excerpt::excerpt;
+use worker_base::targets::Targets;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -51,12 +51,16 @@ fn host_and_port(url: &Uri) -> (&str, u16) {
     )
 }
 
-impl Resolver for Targets {
+/// It resolves only what is allowed.
+#[derive(Debug)]
+struct Allowed(Targets);
+
+impl Resolver for Allowed {
     fn resolve(&self, url: &Uri, _: &Config, _: NextTimeout) -> Result<ResolvedSocketAddrs, ureq::Error> {
         const ADDRESSES_MAX: usize = 16;
         let ((host, port), mut resolved) = (host_and_port(url), self.empty());
         let addresses =
-            self.addresses(host, port).map_err(|stop| std::io::Error::other(Error::from(stop).message))?;
+            self.0.addresses(host, port).map_err(|stop| std::io::Error::other(Error::from(stop).message))?;
         addresses.into_iter().take(ADDRESSES_MAX).for_each(|address| resolved.push(address));
         Ok(resolved)
     }
@@ -128,7 +132,11 @@ impl Address {
             .timeout_global(Some(TIMEOUT))
             .http_status_as_error(false);
         Ok(Client {
-            agent: ureq::Agent::with_parts(config.build(), DefaultConnector::default(), targets.clone()),
+            agent: ureq::Agent::with_parts(
+                config.build(),
+                DefaultConnector::default(),
+                Allowed(targets.clone()),
+            ),
             address: self,
             postponed: Mutex::default(),
         })

@@ -9,7 +9,7 @@ use crate::record::Record;
 use arrow::datatypes::TimeUnit;
 use formats::json_text::JsonText;
 use regex_lite::Regex;
-use sql::{EVENT_METADATA, Encoding, Envelope, Error, IGNORE_RECORD_KEY, Result, Table, text};
+use sql::{EVENT_METADATA, Encoding, Envelope, Error, Result, Table, text};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -65,10 +65,10 @@ impl Changelog {
         }))
     }
 
-    /// Whether the key of a record usually names its row.
+    /// Whether the key of a record usually names its row, so that a tombstone deletes that.
     pub(crate) fn has_row_keys(&self) -> bool {
         matches!(self.envelope, Envelope::Debezium | Envelope::DebeziumAvro)
-            && !self.encoding.is(IGNORE_RECORD_KEY)
+            && !self.encoding.is(sql::IGNORE_RECORD_KEY)
     }
 
     /// Whether the table can have the time of a change as its event time.

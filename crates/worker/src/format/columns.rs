@@ -131,7 +131,7 @@ fn column<'a, V: Value<'a>>(
             Some(lists),
         )?)
     } else if let Some(value_type) = types::map_value(data_type) {
-        let (offsets, entries) = flatten(values, |object| entries(object, cx));
+        let (offsets, entries) = flatten(values, |object| entries(object));
         let (keys, mapped): (Vec<_>, Vec<_>) = entries.into_iter().unzip();
         map(
             data_type,
@@ -179,32 +179,23 @@ pub(super) fn parse<'a>(
             data_type,
         )?
     } else if data_type.is_integer() {
-        cast(&texts.map(|text| integer(&text?, cx)).collect::<Int64Array>(), data_type)?
+        cast(&texts.map(|text| integer(&text?)).collect::<Int64Array>(), data_type)?
     } else {
-        let rounds = |text: &str| matches!(data_type, DataType::Decimal128(_, scale) if cx.is_inferred && scale_of(text) > i64::from(*scale));
+        let rounds = |text: &str| matches!(data_type, DataType::Decimal128(_, scale) if cx.is_inferred && sql::text::scale_of(text) > i64::from(*scale));
         let texts: StringArray = texts.map(|text| text.filter(|text| !rounds(text))).collect();
         sql::try_cast(&(Arc::new(texts) as ArrayRef), data_type)?
     })
 }
 
 /// Unlike a cast, this drops no fraction but zeros.
-fn integer(text: &str, cx: &Context<'_>) -> Option<i64> {
+fn integer(text: &str) -> Option<i64> {
     text.parse().ok().or_else(|| {
-        // A job of an earlier release has rejected exponents.
-        let (digits, exponent) =
-            text.split_once(['e', 'E']).filter(|_| !cx.keeps_json).unwrap_or((text, "0"));
+        let (digits, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
         let (whole, fraction) = digits.split_once('.').unwrap_or((digits, ""));
         let (fraction, exponent) = (fraction.trim_end_matches('0'), exponent.parse::<u8>().ok()?.into());
         let is_whole = fraction.len() <= exponent && whole.ends_with(|last: char| last.is_ascii_digit());
         format!("{whole}{fraction:0<exponent$}").parse().ok().filter(|_| is_whole)
     })
-}
-
-/// The digits after the point of a number, up to the last one that is not zero.
-pub(crate) fn scale_of(number: &str) -> i64 {
-    let (digits, exponent) = number.split_once(['e', 'E']).unwrap_or((number, "0"));
-    let fraction = digits.split_once('.').map_or("", |(_, fraction)| fraction.trim_end_matches('0'));
-    i64::try_from(fraction.len()).unwrap_or(i64::MAX).saturating_sub(exponent.parse().unwrap_or(0))
 }
 
 pub(super) fn map(
@@ -222,13 +213,12 @@ pub(super) fn map(
     Err(Error::new(format!("{data_type} is not a MAP")))
 }
 
-/// The entries of a MAP. Of a repeated key the last counts, except in a job of an earlier release.
+/// The entries of a MAP. Of a repeated key the last counts.
 fn entries<'a, V: Value<'a>>(
     object: V,
-    cx: &Context<'_>,
 ) -> Option<impl Iterator<Item = (Option<Cow<'a, str>>, Option<V>)> + use<'a, V>> {
     let mut all = Vec::from_iter(object.members()?.map(|(key, value)| (key.text(), value)));
-    if all.len() > 1 && !cx.keeps_json {
+    if all.len() > 1 {
         let mut seen = foldhash::HashSet::default();
         all.reverse();
         all.retain(|(key, _)| seen.insert(key.clone()));

@@ -22,8 +22,6 @@ pub(crate) struct Event {
     pub(crate) after: Option<String>,
     /// Whether it updates or deletes a row.
     pub(crate) has_predecessor: bool,
-    /// Whether it inserts one that no earlier event has.
-    pub(crate) is_creation: bool,
     /// Unless its `source` rules it out, the database may log only a key. The other columns of `before` then have their
     /// defaults, zeros or nulls.
     pub(crate) may_have_placeholders: bool,
@@ -46,12 +44,8 @@ pub(crate) struct Columns {
 }
 
 impl Columns {
-    /// A job of an earlier release goes on reading the values that it has read so far.
     pub(super) fn of(table: &Table) -> Self {
-        Self {
-            fields: table.fields().to_vec(),
-            keeps_text: table.value.is("schema-include") && !table.value.keeps_json,
-        }
+        Self { fields: table.fields().to_vec(), keeps_text: table.value.is("schema-include") }
     }
 
     fn type_of(&self, name: &str) -> Option<&DataType> {
@@ -108,7 +102,7 @@ pub(crate) fn parse(whole: JsonText<'_>, columns: &Columns) -> Result<Event> {
     let plain = Event { may_have_placeholders, position, ..Event::default() };
     let change = |after, plain| Event { before: row("before"), after, has_predecessor: true, ..plain };
     match (member(event, "op").and_then(JsonText::string).as_deref(), row("after")) {
-        (Some("c"), after @ Some(_)) => Ok(Event { after, is_creation: true, ..plain }),
+        (Some("c"), after @ Some(_)) => Ok(Event { after, ..plain }),
         // A replication repeats a row in a snapshot to replace it.
         (Some("r"), after @ Some(_)) if member(event, "source").is_some_and(is_replication) => {
             Ok(Event { after, ..plain })
@@ -116,7 +110,7 @@ pub(crate) fn parse(whole: JsonText<'_>, columns: &Columns) -> Result<Event> {
         (Some("r"), after @ Some(_)) => {
             let is_incremental = source("snapshot").is_some_and(|kind| kind == "incremental");
             let snapshot = Some(if is_incremental { Snapshot::Incremental } else { Snapshot::Whole });
-            Ok(Event { after, is_creation: true, snapshot, ..plain })
+            Ok(Event { after, snapshot, ..plain })
         }
         (Some("u"), after @ Some(_)) => Ok(change(after, plain)),
         (Some("d"), _) => Ok(change(None, plain)),

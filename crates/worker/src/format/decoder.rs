@@ -291,7 +291,6 @@ impl Decoder {
             has_omitted: &self.has_omitted,
             reads_all: self.reads_all(),
             is_lenient: encoding.is("ignore-parse-errors"),
-            keeps_json: self.table.value.keeps_json,
             requires_fields: encoding.is("fail-on-missing-field"),
         }
     }

@@ -54,8 +54,6 @@ pub(super) struct Context<'a> {
     pub(super) is_lenient: bool,
     /// Whether a missing field is an error.
     pub(super) requires_fields: bool,
-    /// See [`sql::Encoding::keeps_json`].
-    pub(super) keeps_json: bool,
 }
 
 impl Context<'_> {

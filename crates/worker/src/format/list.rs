@@ -18,7 +18,6 @@ pub(super) fn open(encoding: &Encoding, fields: Vec<FieldRef>) -> Result<Box<dyn
         sql::Format::Raw => Box::new(Raw {
             is_reversed: (encoding.option("endianness") == Some("little-endian"))
                 != cfg!(target_endian = "little"),
-            is_lossy: !encoding.keeps_json,
         }),
     })
 }

@@ -13,8 +13,6 @@ use std::sync::Arc;
 pub(super) struct Raw {
     /// Whether the bytes of numbers are in the opposite order of this machine's.
     pub(super) is_reversed: bool,
-    /// Whether invalid UTF-8 becomes U+FFFD. Otherwise the whole text is hexadecimal.
-    pub(super) is_lossy: bool,
 }
 
 /// `0x` and hexadecimal digits if the bytes are not UTF-8.
@@ -22,21 +20,17 @@ pub(super) fn text(bytes: &[u8]) -> String {
     std::str::from_utf8(bytes).map_or_else(|_| format!("0x{}", hex::encode(bytes)), str::to_owned)
 }
 
+/// Invalid UTF-8 becomes U+FFFD in a value. Different keys have to stay different.
+fn string(payload: Payload<'_>) -> Option<Cow<'_, str>> {
+    let data = payload.data?;
+    Some(if payload.is_key() { text(data).into() } else { String::from_utf8_lossy(data) })
+}
+
 fn stored(data_type: &DataType) -> DataType {
     if *data_type == DataType::Boolean { DataType::Int8 } else { data_type.clone() }
 }
 
 impl Raw {
-    /// Different keys have to stay different.
-    fn text<'a>(&self, payload: Payload<'a>) -> Option<Cow<'a, str>> {
-        let data = payload.data?;
-        Some(if self.is_lossy && !payload.is_key() {
-            String::from_utf8_lossy(data)
-        } else {
-            text(data).into()
-        })
-    }
-
     fn ordered(&self, number: &[u8]) -> Vec<u8> {
         if self.is_reversed { number.iter().rev().copied().collect() } else { number.to_vec() }
     }
@@ -51,7 +45,7 @@ impl Format for Raw {
         };
         let Some(width) = stored(of).primitive_width() else {
             return Ok(vec![if *of == DataType::Utf8 {
-                Arc::new(payloads.iter().map(|one| self.text(*one)).collect::<StringArray>())
+                Arc::new(payloads.iter().map(|one| string(*one)).collect::<StringArray>())
             } else {
                 Arc::new(all.collect::<BinaryArray>())
             }]);

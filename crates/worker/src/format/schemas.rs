@@ -158,7 +158,7 @@ impl<'a> Schemas<'a> {
             |subject: &String| encoding.option("subject") == Some(subject) || is_of_topic(subject, topics);
         let is_foreign = || self.subjects.borrow().get(&schema).is_some_and(|all| !all.keys().any(is_own));
         let SchemaRef::Id(id) = schema else { return Ok(()) };
-        if !encoding.names_registry || encoding.keeps_json || !is_foreign() {
+        if !encoding.names_registry || !is_foreign() {
             return Ok(());
         }
         // A schema keeps its id when it is registered for another subject.

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// That of the checkpoint and of all other entries. A release reads its own and all earlier ones.
-pub(super) const FORMAT: u32 = 2;
+pub(super) const FORMAT: u32 = 3;
 
 /// The collections of a job beside those of its sources and operators. The collection 3 is [`jobs::state_gap::KEY`],
 /// and 6 has [stand-ins](crate::upsert::stand_in).
@@ -51,7 +51,7 @@ pub(super) struct Checkpoint {
     /// The log start offset of the state topic when this generation began.
     #[serde(default)]
     pub(super) state_start: i64,
-    /// What format 2 adds. In format 1 it lasts only as long as the worker.
+    /// What later formats have added to the first.
     #[serde(default)]
     pub(super) extension: Extension,
 }
@@ -63,20 +63,26 @@ pub(super) struct Extension {
     /// Whether all timers up to the watermark have fired.
     pub(super) is_flushed: bool,
     pub(super) warnings: Recent,
-    /// Why the results from the time in format 1 may be wrong.
+    /// Why the results from the time in an earlier format may be wrong.
     pub(super) doubts: std::collections::BTreeSet<String>,
-    /// The numbers of deferred and of rejected rows, from `ottla.version` 10 on.
+    /// The numbers of deferred and of rejected rows.
     #[serde(default)]
     pub(super) held: [u64; 2],
     /// The outcome of the last command.
     #[serde(default)]
     pub(super) receipt: Option<jobs::Receipt>,
-    /// The [edition](sql::Definition::edition) of all rows in the target. From `ottla.version` 17 on, like the next field.
+    /// The [edition](sql::Definition::edition) of all rows in the target. From `ottla.version` 17 on, like the following fields.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) edition: Option<u32>,
     /// How far the state has been converted from `layout` to wider types.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) converted_to: Option<dataflow::Cursor>,
+    /// The wall-clock time at which the job has had its watermark.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) committed_ms: Option<i64>,
+    /// The id of its dead-letter topic, and the offset at which the next redrive begins.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) redriven_to: Option<(String, i64)>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -86,11 +92,16 @@ pub(super) struct Counts {
     pub(super) dead_letters: u64,
 }
 
+/// Until its level is finalized, the previous release has to be able to take over a job (G13).
+pub(super) fn format_at(level: i16) -> u32 {
+    if level >= jobs::REVISION_LEVEL || planted!(G13) { FORMAT } else { FORMAT - 1 }
+}
+
 impl Checkpoint {
-    pub(super) fn new(generation: u32) -> Self {
+    pub(super) fn new(generation: u32, level: i16) -> Self {
         let (topics, lanes, counts) = Default::default();
         Self {
-            format: 1,
+            format: format_at(level),
             extension: Extension::default(),
             generation,
             topics,
@@ -122,13 +133,6 @@ impl Checkpoint {
         Ok(serde_json::from_value(json).ok())
     }
 
-    /// Raises its format once the level for that is finalized, and earlier releases can no longer run the job (G13).
-    pub(super) fn upgrade(&mut self, level: i16) {
-        if level >= jobs::FORMAT_2_LEVEL || planted!(G13) {
-            self.format = FORMAT;
-        }
-    }
-
     /// Fails if the state is that of other operators, which would misread it (G12).
     pub(super) fn require_layout(&mut self, planned: &[String]) -> Result<(), String> {
         let stored = self.extension.layout.get_or_insert_with(|| planned.to_vec());
@@ -146,17 +150,7 @@ impl Checkpoint {
     }
 
     pub(super) fn write(&self, state: &mut State) {
-        let mut json = serde_json::json!(self);
-        if let Some(members) = json.as_object_mut().filter(|_| self.format == 1) {
-            members.remove("extension");
-            let topics = members["topics"]
-                .as_object_mut()
-                .into_iter()
-                .flatten()
-                .filter_map(|(_, topic)| topic.as_object_mut());
-            topics.for_each(|topic| topic.retain(|name, _| !["starts", "leaders"].contains(&name.as_str())));
-        }
-        state.put(Self::key(), json.to_string().into_bytes());
+        state.put(Self::key(), serde_json::json!(self).to_string().into_bytes());
     }
 }
 
@@ -166,16 +160,15 @@ mod tests {
     use base::plant::{Bug, assert_caught};
 
     fn stored_at(level: i16) -> Checkpoint {
-        let (mut checkpoint, mut state) = (Checkpoint::new(0), State::default());
-        checkpoint.upgrade(level);
+        let (mut checkpoint, mut state) = (Checkpoint::new(0, level), State::default());
         assert_eq!(checkpoint.require_layout(&["first (INT)".to_owned()]), Ok(()));
         checkpoint.write(&mut state);
         Checkpoint::read(&state).ok().flatten().expect("it is whole")
     }
 
     #[test]
-    fn format_2_waits_for_its_level() {
-        assert_eq!((stored_at(8), stored_at(9).format), (Checkpoint::new(0), 2));
+    fn format_3_waits_for_its_level() {
+        assert_eq!([16, 17].map(|level| stored_at(level).format), [2, 3]);
     }
 
     #[test]
@@ -187,13 +180,13 @@ mod tests {
             (&[], false),
         ] {
             let planned: Vec<_> = planned.iter().map(ToString::to_string).collect();
-            assert_eq!(stored_at(9).require_layout(&planned).is_ok(), fits);
+            assert_eq!(stored_at(17).require_layout(&planned).is_ok(), fits);
         }
     }
 
     #[test]
     fn their_planted_bugs_are_caught() {
         assert_caught(Bug::G12, only_the_stored_layout_gets_the_state);
-        assert_caught(Bug::G13, format_2_waits_for_its_level);
+        assert_caught(Bug::G13, format_3_waits_for_its_level);
     }
 }

@@ -8,6 +8,7 @@ mod load;
 mod log;
 mod migration;
 mod outbox;
+mod redrive;
 mod report;
 mod room;
 mod running;
@@ -18,7 +19,8 @@ mod store;
 mod warnings;
 mod widening;
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, require_level};
+use crate::downtime::Downtime;
 use crate::format::Schemas;
 use crate::inputs::Storage;
 use crate::output::{Output, TopicTarget};
@@ -29,7 +31,7 @@ use crate::stop::Stop;
 use crate::widening::Widener;
 use crate::{clock, connector, manage, replication};
 use base::planted;
-use checkpoint::Checkpoint;
+use checkpoint::{Checkpoint, FORMAT, format_at};
 use dataflow::State;
 use group::Group;
 use jobs::protocol::Task;
@@ -101,6 +103,17 @@ pub(crate) fn run(task: &Task, cluster: &Cluster, parent: &Parent, memory_bytes:
     }
 }
 
+/// Restores the watermarks, and notes for how long the job was stopped.
+fn resume_time(pipeline: &mut Pipeline<'_>, checkpoint: &Checkpoint) {
+    let until_ms = clock::now_millis();
+    pipeline.downtime = checkpoint.extension.committed_ms.map(|since_ms| Downtime { since_ms, until_ms });
+    for &(source, partition, watermark) in &checkpoint.lanes {
+        if pipeline.inputs.get(source).is_some_and(|input| input.has_watermark) {
+            pipeline.watermarks.advance((source, partition), watermark);
+        }
+    }
+}
+
 /// A job whose store has all that is committed.
 struct Start<'a> {
     task: &'a Task,
@@ -120,10 +133,12 @@ impl<'a> Start<'a> {
         let mut state = self.complete_state()?;
         self.reporter.status.state_bytes = Some(self.log.store.bytes());
         let (mut checkpoint, is_new) = self.checkpoint(&job, &mut state)?;
-        let monitor = Monitor::new(&self.task.name, &job, self.definition.clone(), &checkpoint);
+        let monitor = Monitor::new(&self.task.name, &job, self.definition.clone());
         if self.task.is_paused {
             return self.report_paused(&job, &checkpoint, &monitor, &state);
         }
+        require_level(self.task)?;
+        let format = format_at(self.task.level);
         self.convert(&job, &mut checkpoint, &mut state)?;
         checkpoint
             .require_layout(&job.query.layout)
@@ -136,37 +151,40 @@ impl<'a> Start<'a> {
         let plan = dataflow::encoding::hash(&job.plan);
         checkpoint.is_replaced |= *checkpoint.first_plan.get_or_insert(plan) != plan;
         let mut output = Output::new(&job, self.definition.on_error, self.inputs.clone(), self.parent)?;
-        let connector = connector::of(&job.target).filter(|_| self.task.level >= jobs::REPLICATION_LEVEL);
+        let connector = connector::of(&job.target);
         let is_copy = job.query.is_updating && !job.is_stateful() && job.query.sources.len() == 1;
         output.versions = connector.filter(|own| own.needs_versions() && is_copy).map(|_| Vec::new());
-        let captures = self.task.level >= jobs::REPLICATION_LEVEL
-            && job.inputs().any(|table| !table.connector.is_topic());
+        let captures = job.inputs().any(|table| !table.connector.is_topic());
         let Job { mut query, target: table, .. } = job;
         (query.dataflow.state, query.dataflow.tolerates_errors) = (state, true);
         query.dataflow.reports_deletions = checkpoint.is_replaced;
-        let storage = if checkpoint.format == 1 { Storage::Format1 } else { Storage::Topics };
+        let storage = if format < FORMAT { Storage::Format2 } else { Storage::Topics };
         let mut pipeline =
             Pipeline::new(query.dataflow, query.sources, schemas, storage, checkpoint.watermark)?;
+        if let Some(warning) = migration::obstacle(&pipeline, &self.definition, &checkpoint)? {
+            let stop = Stop::fail(warning.to_string());
+            self.reporter.note(&checkpoint, false);
+            self.reporter.status.warnings = vec![warning];
+            return self.reporter.send(jobs::State::Starting, None).and(Err(stop));
+        }
+        resume_time(&mut pipeline, &checkpoint);
         pipeline.limit_memory(self.memory_bytes);
         pipeline.widener = Some(self.widener(&checkpoint));
         pipeline.keeps_rows = connector.is_some() || captures;
-        for &(source, partition, watermark) in checkpoint
-            .lanes
-            .iter()
-            .filter(|(source, ..)| pipeline.inputs.get(*source).is_some_and(|input| input.has_watermark))
-        {
-            pipeline.watermarks.advance((source, partition), watermark);
-        }
         if is_new {
             pipeline.push_single_rows(&mut output)?;
         }
         let mut streams = pipeline.open_streams(self.cluster, self.progress(&checkpoint)?)?;
         streams.capture(&pipeline.tables(), self.task)?;
+        for table in pipeline.tables().into_iter().filter(|table| table.is_updating() && format == FORMAT) {
+            streams.watch_tombstones(&table.topic)?;
+        }
         if checkpoint.is_finished && !streams.is_finished() && pipeline.dataflow.waits_for_watermark() {
             return Err(Stop::fail(format!("it has finished, and closed all its windows. {REBUILD}")));
         }
         let target = self.target(&table, topic, &streams, &checkpoint, &pipeline.dataflow.state)?;
-        let (cycle, Self { task, cluster, log, reporter, .. }) = (Cycle::new(self.definition.edition), self);
+        let cycle = Cycle::new(self.definition.edition, format);
+        let Self { task, cluster, log, reporter, .. } = self;
         Running {
             task,
             cluster,
@@ -180,6 +198,7 @@ impl<'a> Start<'a> {
             monitor,
             group: Group::new(cluster, task),
             cycle,
+            redrive: None,
         }
         .run()
     }
@@ -233,9 +252,7 @@ impl<'a> Start<'a> {
         let (prefix, sink) = (connector.id_prefix(table, self.task), connector.open_sink(table, self.task)?);
         let ids = self.inputs.iter().map(|topic| format!("{prefix}-{}", streams.progress[topic].id));
         let outbox = Outbox::open(ids.chain([self.task.state_topic_id.clone()]).collect(), state)?;
-        Ok(Target::Connector(
-            Sender::new(sink, outbox, !table.key.is_empty(), self.task, &checkpoint.extension).into(),
-        ))
+        Ok(Target::Connector(Sender::new(sink, outbox, !table.key.is_empty(), &checkpoint.extension).into()))
     }
 
     /// That of this generation, and whether it is new.
@@ -250,15 +267,18 @@ impl<'a> Start<'a> {
                 ));
             }
             Some(_) | None if self.task.is_paused || (stored.is_none() && generation == 0) => {
-                Checkpoint::new(generation)
+                Checkpoint::new(generation, self.task.level)
             }
             Some(_) | None => self.rebuild(job, state)?,
         };
         if is_new {
             checkpoint.extension.edition = self.definition.edition;
         }
-        checkpoint.extension.doubts.extend(migration::doubts(job, &checkpoint));
-        checkpoint.upgrade(self.task.level);
+        let format = format_at(self.task.level);
+        migration::begin(job, &self.definition, &mut checkpoint, format);
+        if format == FORMAT && checkpoint.extension.redriven_to.is_none() && !self.task.is_paused {
+            checkpoint.extension.redriven_to = Some(redrive::end_of_letters(self.cluster, &self.task.name)?);
+        }
         Ok((checkpoint, is_new))
     }
 
@@ -330,7 +350,8 @@ impl<'a> Start<'a> {
     /// Discards the state of an earlier generation, and notes the keys that the target has. The old checkpoint stays until all
     /// of that is committed, so that a crash repeats it.
     fn rebuild(&mut self, job: &Job, state: &mut State) -> Result<Checkpoint, Stop> {
-        let (key, mut checkpoint) = (Checkpoint::key(), Checkpoint::new(self.definition.generation));
+        let (key, mut checkpoint) =
+            (Checkpoint::key(), Checkpoint::new(self.definition.generation, self.task.level));
         checkpoint.state_start = self.log.start;
         while state.clear(CLEARED_MAX, |own| own == key)? > 0 {
             self.commit(state, REBUILDING)?;

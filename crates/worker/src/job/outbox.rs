@@ -44,6 +44,11 @@ impl Outbox {
         state.prefixed(&OUTBOX.key(&[])).map(|entry| Ok(messages(&entry?.1, 0)?.len() as u64)).sum()
     }
 
+    /// That of the rows that a restart would send first.
+    pub(super) fn lowest_version(state: &State) -> Result<Option<i64>, Stop> {
+        Ok(Timers::new(OUTBOX).due(state, END, 1)?.pop().map(|entry| entry.time))
+    }
+
     /// The rows that are left to send.
     pub(super) fn rows(&self) -> u64 {
         self.queued + self.rest.len() as u64

@@ -75,6 +75,7 @@ impl<'a> Reporter<'a> {
     /// Takes the figures of a committed checkpoint. Its positions count once all results before them are written.
     pub(super) fn note(&mut self, checkpoint: &Checkpoint, is_written: bool) {
         self.status.receipt.clone_from(&checkpoint.extension.receipt);
+        self.status.redriven_to = checkpoint.extension.redriven_to.as_ref().map(|(_, offset)| *offset);
         self.status.rejected_rows = Some(checkpoint.extension.held[1]);
         let Status { watermark_ms, records_in, rows_out, dead_letters, positions, starts, .. } =
             &mut self.status;

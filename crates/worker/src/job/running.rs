@@ -1,10 +1,11 @@
 //! Performs the steps of a job's [commit protocol](jobs::commit) on its dataflow, its topics and its connector.
 
-use super::checkpoint::Checkpoint;
+use super::checkpoint::{Checkpoint, FORMAT};
 use super::group::Group;
 use super::held::Class;
 use super::log::{Commit, Log};
 use super::migration::Migration;
+use super::redrive::Redrive;
 use super::report::Reporter;
 use super::room;
 use super::sender::Sender;
@@ -19,9 +20,9 @@ use crate::source::Streams;
 use crate::stop::Stop;
 use client::{NewTopic, ProducerRecord};
 use dataflow::END;
-use jobs::State;
 use jobs::commit::{CATCH_UP_INTERVAL, Delivery, Facts, Step};
 use jobs::protocol::Task;
+use jobs::{Command, Operation, State};
 use std::time::{Duration, Instant};
 
 /// A job commits early once it has about so many bytes to write.
@@ -66,7 +67,7 @@ pub(super) struct Cycle {
 }
 
 impl Cycle {
-    pub(super) fn new(edition: Option<u32>) -> Self {
+    pub(super) fn new(edition: Option<u32>, format: u32) -> Self {
         let now = clock::now();
         Self {
             committed_at: now,
@@ -80,7 +81,7 @@ impl Cycle {
             has_new_receipt: false,
             prepared: None,
             delivery: Delivery::Complete,
-            migration: Migration::default(),
+            migration: Migration::new(format),
             edition,
             restated_to: Vec::new(),
         }
@@ -101,11 +102,13 @@ pub(super) struct Running<'a> {
     pub(super) monitor: Monitor,
     pub(super) group: Group,
     pub(super) cycle: Cycle,
+    pub(super) redrive: Option<Redrive<'a>>,
 }
 
 impl Running<'_> {
     /// Returns when all input is bounded and processed.
     pub(super) fn run(mut self) -> Result<(), Stop> {
+        self.begin_command();
         let start = clock::now();
         loop {
             let facts = self.facts();
@@ -122,6 +125,9 @@ impl Running<'_> {
                 Step::Confirm => {
                     self.cycle.prepared = None;
                     self.streams.confirm(&self.checkpoint.topics);
+                    if let Target::Connector(sender) = &mut self.target {
+                        sender.confirm(&self.pipeline.dataflow.state)?;
+                    }
                 }
                 Step::Deliver => self.cycle.delivery = self.deliver()?,
                 Step::BackOff(time) => self.cluster.sleep(time),
@@ -129,6 +135,31 @@ impl Running<'_> {
                 Step::Finish => return self.finish(),
             }
         }
+    }
+
+    /// Takes the job's command, unless it is done. A redrive begins with the records, and ends with the rows of a connector.
+    fn begin_command(&mut self) {
+        let is_new = |command: &Command| {
+            self.checkpoint.extension.receipt.as_ref().is_none_or(|last| last.id != command.id)
+        };
+        match (self.task.command.clone().filter(is_new), &mut self.target) {
+            (Some(command @ Command { operation: Operation::Redrive | Operation::Dismiss, .. }), _) => {
+                self.redrive = Some(Redrive::new(self.cluster, &self.task.name, command));
+            }
+            (Some(command), Target::Connector(sender)) => sender.begin(command, None),
+            (Some(_) | None, _) => {}
+        }
+    }
+
+    /// Processes a batch of dead letters again, and returns whether all are.
+    fn redrive(&mut self, next: &mut Checkpoint) -> Result<bool, Stop> {
+        let Some(mut redrive) = self.redrive.take() else { return Ok(true) };
+        match (redrive.step(&mut self.pipeline, &mut self.output, &mut next.extension)?, &mut self.target) {
+            (None, _) => self.redrive = Some(redrive),
+            (receipt, Target::Connector(sender)) => sender.begin(redrive.command, receipt),
+            (receipt, Target::Topic(_)) => next.extension.receipt = receipt,
+        }
+        Ok(self.redrive.is_none())
     }
 
     fn facts(&self) -> Facts {
@@ -177,12 +208,12 @@ impl Running<'_> {
             self.monitor.drift.check(self.cluster)?;
         }
         let mut next = Checkpoint { topics: self.streams.progress.clone(), ..self.checkpoint.clone() };
-        let is_migrating =
-            self.cycle.migration.step(&mut self.pipeline, &mut self.output, &mut next.extension.doubts)?;
+        let has_work = self.cycle.migration.step(&mut self.pipeline, &mut self.output, &mut next)?
+            || !self.redrive(&mut next)?;
         let watermark = if is_finished { END } else { self.pipeline.watermarks.current() };
         let is_checked = !is_finished || self.pipeline.reject_unmatched(&mut self.output)?;
         self.cycle.is_complete = self.pipeline.flush(watermark, &mut self.output)?
-            && !is_migrating
+            && !has_work
             && is_checked
             && self.restate(&mut next.extension.edition)?;
         let mut records = self.results(&mut next)?;
@@ -220,6 +251,7 @@ impl Running<'_> {
         // A job without timers can be replaced by one that is not bounded.
         let is_open = watermark == END && !inputs.iter().any(|input| input.is_timed);
         next.watermark = if next.lanes.is_empty() || is_open { dataflow::START } else { watermark };
+        next.extension.committed_ms = (next.format == FORMAT).then(clock::now_millis);
         next.write(&mut dataflow.state);
         (self.checkpoint, self.cycle.committed_at, self.cycle.was_idle) = (next, now, watermarks.is_idle());
         Ok(Some(Commit::new(records, &mut dataflow.state)))
@@ -393,7 +425,7 @@ impl Running<'_> {
         self.cycle.upkeep_at = clock::now();
         self.pipeline.dataflow.state.sweep(SWEPT_MAX)?;
         if let Target::Connector(sender) = &mut self.target {
-            sender.expire(&mut self.pipeline.dataflow.state)?;
+            sender.expire(&mut self.pipeline.dataflow.state, &mut self.output)?;
         }
         self.reporter
             .status

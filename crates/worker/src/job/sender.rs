@@ -13,7 +13,6 @@ use crate::output::{Output, Row};
 use crate::stop::Stop;
 use dataflow::State;
 use jobs::commit::Delivery;
-use jobs::protocol::Task;
 use jobs::{Blocked, Command, Operation, REJECTED_MILLIS, Receipt};
 use sql::OnError;
 use std::time::{Duration, Instant};
@@ -33,8 +32,6 @@ pub(super) struct Sender {
     pub(super) held: Held,
     /// See [`Undelivered::rejected`].
     pub(super) rejected: i64,
-    /// Before `ottla.version` 10, a worker of an earlier release may take over, which would lose held rows.
-    may_hold: bool,
     /// The row that the target is unavailable for, and why.
     blocked: Option<(Message, String)>,
     retries: Retries,
@@ -56,6 +53,8 @@ struct Retries {
 /// A command that goes through the held rows.
 struct Progress {
     command: Command,
+    /// That of its part for the records of the inputs.
+    earlier: Option<Receipt>,
     from: Vec<u8>,
     count: u64,
     /// The most rows for the next attempt, which follows how many the sink takes at once.
@@ -73,41 +72,56 @@ fn blocked(Message { id, key, value, .. }: &Message) -> Blocked {
     Blocked::new(id.clone(), &if value.is_some() { text } else { format!("the deletion of {text}").into() })
 }
 
+impl Progress {
+    fn receipt(self, done: &str, problem: Option<String>) -> Receipt {
+        let (before, mut problems) =
+            self.earlier.map(|own| (own.summary + ", ", own.problems)).unwrap_or_default();
+        problems.extend(problem);
+        self.command.receipt(format!("{before}{} {done}", counted(self.count)), &problems)
+    }
+}
+
 fn counted(count: u64) -> String {
     format!("{count} {}", if count == 1 { "row" } else { "rows" })
 }
 
 impl Sender {
-    pub(super) fn new(
-        sink: Box<dyn Sink>,
-        outbox: Outbox,
-        has_key: bool,
-        task: &Task,
-        stored: &Extension,
-    ) -> Self {
-        let command = task
-            .command
-            .clone()
-            .filter(|command| stored.receipt.as_ref().is_none_or(|last| last.id != command.id));
+    pub(super) fn new(sink: Box<dyn Sink>, outbox: Outbox, has_key: bool, stored: &Extension) -> Self {
         Self {
             sink,
             outbox,
             held: Held { counts: stored.held, has_key },
-            may_hold: task.level >= jobs::REPLICATION_LEVEL,
             rejected: 0,
             blocked: None,
             retries: Retries { from: Vec::new(), due: clock::now(), pause: RETRY_MIN, oldest: [None, None] },
-            command: command.map(|command| Progress {
-                command,
-                from: Vec::new(),
-                count: 0,
-                batch_rows: 1,
-                last_cause: String::new(),
-                responded_at: clock::now(),
-            }),
+            command: None,
             receipt: stored.receipt.clone(),
             swept: Vec::new(),
         }
+    }
+
+    pub(super) fn begin(&mut self, command: Command, earlier: Option<Receipt>) {
+        let (from, last_cause) = Default::default();
+        self.command = Some(Progress {
+            command,
+            earlier,
+            from,
+            count: 0,
+            batch_rows: 1,
+            last_cause,
+            responded_at: clock::now(),
+        });
+    }
+
+    /// Tells the sink which rows can no longer be sent again. The state has no uncommitted changes.
+    pub(super) fn confirm(&mut self, state: &State) -> Result<(), Stop> {
+        if self.sink.records_deliveries() {
+            let lowest = Outbox::lowest_version(state)?;
+            self.sink.forget_deliveries(
+                lowest.or((self.held.counts != [0, 0]).then_some(i64::MAX - 1)).unwrap_or(i64::MAX),
+            );
+        }
+        Ok(())
     }
 
     /// Makes one attempt.
@@ -119,6 +133,9 @@ impl Sender {
         {
             Some(progress) if progress.command.operation == Operation::Redrive => {
                 self.redrive(progress, state)
+            }
+            Some(progress) if progress.command.operation == Operation::Dismiss => {
+                self.dismiss(progress, state)
             }
             Some(progress) => self.skip(progress, state, output).map(|()| Delivery::Sent),
             None if self.outbox.rest.is_empty() => self.retry(state, output),
@@ -157,12 +174,15 @@ impl Sender {
     }
 
     /// Forgets some rejected rows that are too old for a redrive.
-    pub(super) fn expire(&mut self, state: &mut State) -> Result<(), Stop> {
+    pub(super) fn expire(&mut self, state: &mut State, output: &mut Output) -> Result<(), Stop> {
         let rows = self.held.batch(Class::Rejected, &self.swept, SWEPT_MAX, state)?;
         self.swept =
             rows.last().map(|last| self.held.after(Class::Rejected, &last.message)).unwrap_or_default();
-        let mut expired = rows.iter().filter(|row| clock::now_millis() - row.since_ms > REJECTED_MILLIS);
-        Ok(expired.try_for_each(|row| self.held.remove(&row.message, state))?)
+        for row in rows.iter().filter(|row| clock::now_millis() - row.since_ms > REJECTED_MILLIS) {
+            self.held.remove(&row.message, state)?;
+            output.note_expired();
+        }
+        Ok(())
     }
 
     /// The outcomes, or what the attempt amounts to without any.
@@ -181,7 +201,7 @@ impl Sender {
     }
 
     fn send_new(&mut self, state: &mut State, output: &mut Output) -> Result<Delivery, Stop> {
-        let (sent, before) = (self.sink.send(self.outbox.rest.make_contiguous())?, self.outbox.rest.len());
+        let sent = self.sink.send(self.outbox.rest.make_contiguous())?;
         let outcomes = match self.outcomes(sent, self.outbox.rest[0].clone()) {
             Ok(outcomes) => outcomes,
             Err(delivery) => {
@@ -194,32 +214,18 @@ impl Sender {
             match outcome {
                 Outcome::Written => self.held.remove(&message, state)?,
                 Outcome::Rejected(cause) => self.reject(message, cause, output.on_error, state, output)?,
-                Outcome::Deferred(cause) if self.may_hold => {
+                Outcome::Deferred(cause) => {
                     self.held.put(
                         Class::Deferred,
                         &HeldRow { message, cause, since_ms: clock::now_millis() },
                         state,
                     )?;
                 }
-                Outcome::Deferred(cause) => {
-                    self.blocked = Some((
-                        message.clone(),
-                        format!(
-                            "{}. Later rows pass after `ottla cluster upgrade --finalize`",
-                            cause.trim_end_matches('.')
-                        ),
-                    ));
-                    self.outbox.rest.push_back(message);
-                }
                 Outcome::Unsent => unsent.push(message),
             }
         }
         unsent.into_iter().rev().for_each(|message| self.outbox.rest.push_front(message));
-        Ok(if self.blocked.is_some() && self.outbox.rest.len() == before {
-            Delivery::Unavailable
-        } else {
-            Delivery::Sent
-        })
+        Ok(Delivery::Sent)
     }
 
     fn reject(
@@ -231,7 +237,7 @@ impl Sender {
         output: &mut Output,
     ) -> Result<(), Stop> {
         self.rejected += 1;
-        if !self.may_hold || on_error != OnError::DeadLetter {
+        if on_error != OnError::DeadLetter {
             self.held.remove(&message, state)?;
             return Ok(output.reject_row(row(&message), cause)?);
         }
@@ -303,10 +309,7 @@ impl Sender {
                     progress.last_cause
                 )
             });
-            self.receipt = Some(progress.command.receipt(
-                format!("{} sent to the target again", counted(progress.count)),
-                problem.as_slice(),
-            ));
+            self.receipt = Some(progress.receipt("sent to the target again", problem));
             return Ok(delivery);
         }
         let outcomes = match self.send_held(&rows)? {
@@ -340,6 +343,18 @@ impl Sender {
         Ok(delivery)
     }
 
+    /// Forgets a batch of rejected rows.
+    fn dismiss(&mut self, progress: Progress, state: &mut State) -> Result<Delivery, Stop> {
+        let rows = self.held.batch(Class::Rejected, &[], usize::MAX, state)?;
+        rows.iter().try_for_each(|row| self.held.remove(&row.message, state))?;
+        if rows.is_empty() {
+            self.receipt = Some(progress.receipt("no longer kept", None));
+        } else {
+            self.command = Some(Progress { count: progress.count + rows.len() as u64, ..progress });
+        }
+        Ok(Delivery::Sent)
+    }
+
     /// A skipped row is a dead letter, whatever `ottla.on-error` is.
     fn skip(&mut self, mut progress: Progress, state: &mut State, output: &mut Output) -> Result<(), Stop> {
         let operation = &progress.command.operation;
@@ -367,10 +382,7 @@ impl Sender {
             self.command = Some(Progress { from, ..progress });
         } else {
             let problem = (progress.count == 0).then(|| "the job no longer waits for that row".to_owned());
-            self.receipt = Some(progress.command.receipt(
-                format!("{} skipped, and kept for `ottla redrive`", counted(progress.count)),
-                problem.as_slice(),
-            ));
+            self.receipt = Some(progress.receipt("skipped, and kept for `ottla redrive`", problem));
         }
         Ok(())
     }

@@ -29,11 +29,9 @@ pub(super) struct Monitor {
     /// Why its connector waits.
     pub(super) obstacle: Option<String>,
     definition: Definition,
-    pending: Option<Warning>,
     /// Whether its result has no key.
     appends: bool,
     event_times: Vec<String>,
-    drops_event_time: bool,
     /// The zone in which the watermark is local.
     zone: Zone,
     /// When no input last had committed records left.
@@ -51,22 +49,15 @@ pub(super) struct Monitor {
 }
 
 impl Monitor {
-    pub(super) fn new(name: &str, job: &Job, definition: Definition, checkpoint: &Checkpoint) -> Self {
-        let (dropped, event_times): (Vec<_>, _) = job
-            .event_times
-            .iter()
-            .cloned()
-            .partition(|column| job.stamps_clock && column == Hidden::Rowtime.name());
+    pub(super) fn new(name: &str, job: &Job, definition: Definition) -> Self {
         Self {
             chain: Chain::default(),
             drift: Drift::new(job),
             name: name.to_owned(),
             obstacle: None,
-            drops_event_time: !dropped.is_empty() && definition.format.is_none(),
             definition,
-            pending: migration::pending(job, checkpoint),
             appends: job.key == sql::Key::None,
-            event_times,
+            event_times: job.event_times.clone(),
             zone: if job.query.has_local_times { job.zone } else { Zone::UTC },
             current_at: None,
             read_at: clock::now(),
@@ -83,7 +74,6 @@ impl Monitor {
             .warnings
             .current(clock::now_millis())
             .chain(migration::warnings(&self.definition, checkpoint))
-            .chain(self.pending.clone())
             .chain(self.drift.warnings())
             .map(|mut warning| {
                 if self.appends && warning.kind.may_need_rebuild() {
@@ -122,7 +112,7 @@ impl Monitor {
         }
         let awaits_transaction =
             self.blocked_for(GRACE, clock::now()).is_some() || self.chain.blocked.is_some();
-        Frontier { drops_event_time: self.drops_event_time, awaits_transaction, ..frontier }
+        Frontier { awaits_transaction, ..frontier }
     }
 
     /// A partition of a transactional producer nearly always has an open transaction, so the time starts again
@@ -197,12 +187,7 @@ impl Monitor {
         };
         let (status, writers) = (&mut reporter.status, &reporter.upstream.writers);
         status.warnings = self.warnings(checkpoint);
-        status.warnings.extend(
-            held_for(HELD_MAX)
-                .into_iter()
-                .chain(migration::lost_event_time(pipeline, writers))
-                .chain(streams.risks()),
-        );
+        status.warnings.extend(held_for(HELD_MAX).into_iter().chain(streams.risks()));
         status.is_current = checkpoint.extension.is_flushed
             && streams.behind.is_empty()
             && (pending == 0 || now - self.read_at < GRACE)

@@ -1,4 +1,4 @@
-//! The warnings in a job's status: what it has recently left out, and what holds its watermark back.
+//! The warnings in a job's status: what it has left out, and what holds its watermark back.
 
 use crate::chain::Chain;
 use crate::format::Finding;
@@ -10,22 +10,59 @@ use serde::{Deserialize, Serialize};
 use sql::OnError;
 use std::collections::BTreeMap;
 
-/// How long a warning stays after its last occurrence.
+/// How long a warning stays after its last occurrence. Records that were left out count until they are redriven or dismissed.
 const RECENT_MILLIS: i64 = 3_600_000;
 const WARNINGS_MAX: usize = 20;
+const REJECTED: &str = "rejected";
 const BLOCKED: (&str, &str) = ("has an open transaction", "It advances when that ends or times out");
 
 /// By subject: the time of the last occurrence, their number, and the warning.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Recent(BTreeMap<String, (i64, u64, Warning)>);
 
+fn is_loss(warning: &Warning) -> bool {
+    [WarningKind::DeadLetters, WarningKind::LateRecords].contains(&warning.kind)
+}
+
+fn is_current((at, _, warning): &(i64, u64, Warning), now: i64) -> bool {
+    is_loss(warning) || now - at < RECENT_MILLIS
+}
+
+fn counted(count: u64, adjective: &str) -> String {
+    format!("{count} {} {adjective}", if count == 1 { "record was" } else { "records were" })
+}
+
 impl Recent {
     pub(super) fn current(&self, now: i64) -> impl Iterator<Item = Warning> {
-        self.0.values().filter(move |(at, ..)| now - at < RECENT_MILLIS).map(|(.., warning)| warning.clone())
+        self.0.values().filter(move |entry| is_current(entry, now)).map(|(.., warning)| warning.clone())
+    }
+
+    /// The number of records that the result lacks.
+    pub(super) fn left_out(&self) -> u64 {
+        self.0.values().filter(|(.., warning)| is_loss(warning)).map(|(_, count, _)| count).sum()
+    }
+
+    /// Forgets them, and returns their number.
+    pub(super) fn dismiss(&mut self) -> u64 {
+        let count = self.left_out();
+        self.0.retain(|_, (.., warning)| !is_loss(warning));
+        count
+    }
+
+    /// Those that are rejected again are counted anew.
+    pub(super) fn note_redriven(&mut self, redriven: u64) {
+        for (_, count, warning) in
+            self.0.values_mut().filter(|(.., warning)| warning.kind == WarningKind::DeadLetters)
+        {
+            *count = count.saturating_sub(redriven);
+            let last = warning.cause.split_once(';').map_or("", |(_, last)| last);
+            warning.cause = format!("{};{last}", counted(*count, REJECTED));
+        }
+        self.0.retain(|_, (_, count, _)| *count > 0);
     }
 
     pub(super) fn note_findings(&mut self, findings: impl Iterator<Item = Finding>, now: i64) {
-        self.0.retain(|_, (at, ..)| now - *at < RECENT_MILLIS);
+        self.0.retain(|_, entry| is_current(entry, now));
         for (subject, warning) in findings {
             self.0.remove(&subject);
             if let Some(warning) = warning.filter(|_| self.0.len() < WARNINGS_MAX) {
@@ -36,7 +73,7 @@ impl Recent {
 
     pub(super) fn note_losses(&mut self, output: &mut Output, job: &str, now: i64) {
         let all = [
-            (output.invalid.take(), WarningKind::DeadLetters, "rejected", "Correct the records or the table"),
+            (output.invalid.take(), WarningKind::DeadLetters, REJECTED, "Correct the records or the table"),
             (
                 output.late.take(),
                 WarningKind::LateRecords,
@@ -52,13 +89,14 @@ impl Recent {
                 || self.0.contains_key(&with_letters);
             let earlier = [&bare, &with_letters].into_iter().filter_map(|subject| self.0.remove(subject));
             let count = count + earlier.map(|(_, before, _)| before).sum::<u64>();
-            let cause = format!(
-                "{count} recent {} {adjective}; the last is {:.400}",
-                if count == 1 { "record was" } else { "records were" },
-                without_value(&last)
-            );
+            let cause = format!("{}; the last is {:.400}", counted(count, adjective), without_value(&last));
             let kept = if has_dead_letters {
-                format!("; `ottla consume {}` shows those that were left out", jobs::dead_letter_topic(job))
+                let redrive = format!(", and `ottla redrive sql.{job}` tries them again");
+                let redrive = if kind == WarningKind::DeadLetters { &redrive[..] } else { "" };
+                format!(
+                    ". `ottla consume {}` shows those that were left out{redrive}",
+                    jobs::dead_letter_topic(job)
+                )
             } else {
                 String::new()
             };
@@ -71,7 +109,7 @@ impl Recent {
                         kind,
                         cause,
                         remedy: format!(
-                            "{remedy}, and run the job's statement with --rebuild to count them{kept}"
+                            "{remedy}, and run the job's statement with --rebuild to count them{kept}. `ottla job dismiss {job}` gives them up"
                         ),
                     },
                 ),

@@ -1,5 +1,6 @@
 //! Collects what a job writes in its next commit: the rows of its result, and its dead letters.
 
+use super::letter::DeadLetter;
 use crate::format::{Encoder, KEY_HEADER, Objects, Style, VALUE_HEADER, Writer, changelog};
 use crate::parent::Parent;
 use crate::pipeline::{Reason, Receiver, Rejected, Subject};
@@ -37,16 +38,6 @@ pub(crate) struct Origin {
     pub(crate) offset: i64,
 }
 
-/// What was rejected, and why.
-pub(crate) struct DeadLetter {
-    /// Its topic, if it is a record of an input.
-    pub(crate) topic: Option<String>,
-    pub(crate) record: Record,
-    pub(crate) cause: String,
-    /// Whether the job keeps the row for a redrive.
-    is_kept: bool,
-}
-
 /// The changes of one key since the last commit: how much more often each row was inserted than deleted, by what its
 /// deletion has in common with it. At most one is positive once the dataflow is flushed.
 type Pending = Vec<(Bytes, i64, Row)>;
@@ -64,7 +55,6 @@ struct Layout {
     /// The columns in which a deletion equals its row, unless those are all.
     stable: Option<Vec<usize>>,
     keeps_headers: bool,
-    stamps_clock: bool,
     /// The zone in which the timestamps of rows are local.
     zone: Zone,
 }
@@ -128,7 +118,6 @@ impl Output {
             },
             stable: (job.volatile.contains(&true) || job.volatile.len() > target.field_count())
                 .then(|| (0..job.volatile.len()).filter(|at| !job.volatile[*at]).collect()),
-            stamps_clock: job.stamps_clock,
             keeps_headers: !job.is_stateful() && target.connector.is_topic(),
             zone: if is_local { job.zone } else { Zone::UTC },
         };
@@ -202,7 +191,13 @@ impl Output {
             record: Record { key, value, ..Record::default() },
             cause,
             is_kept: true,
+            input: None,
         });
+    }
+
+    /// Counts a row that the job no longer keeps for a redrive.
+    pub(crate) fn note_expired(&mut self) {
+        note(&mut self.invalid, "a row that its target has not taken within seven days".to_owned(), true);
     }
 
     /// Rejects a row that the target does not take.
@@ -216,9 +211,11 @@ impl Output {
                 .collect::<String>()
         );
         note(&mut self.invalid, format!("a row of the result: {cause}"), true);
-        self.add_dead_letter(DeadLetter { topic: None, record, cause, is_kept: false }, self.on_error, || {
-            described
-        })
+        self.add_dead_letter(
+            DeadLetter { topic: None, record, cause, is_kept: false, input: None },
+            self.on_error,
+            || described,
+        )
     }
 
     fn add_dead_letter(
@@ -367,10 +364,7 @@ impl Receiver for Output {
                 Some(times) => times
                     .is_valid(index)
                     .then(|| times.as_primitive::<TimestampMillisecondType>().value(index)),
-                None => changes
-                    .timestamp(index)
-                    .filter(|_| !layout.stamps_clock)
-                    .map(|time| layout.zone.to_instants(time)[1]),
+                None => changes.timestamp(index).map(|time| layout.zone.to_instants(time)[1]),
             };
             let headers = maps.map_or(kept, |maps| written_headers(maps.as_map(), index));
             self.bytes += size_of::<Row>()
@@ -410,8 +404,12 @@ impl Receiver for Output {
         let on_error = match (rejected.reason, self.on_error) {
             (Reason::Incomplete, OnError::DeadLetter | OnError::Skip) => return Ok(()),
             (Reason::Ignored, OnError::Fail) => OnError::Skip,
+            (Reason::Ambiguous, OnError::DeadLetter | OnError::Fail) => {
+                return Err(Error::new(rejected.describe()));
+            }
             (_, on_error) => on_error,
         };
+        let input = if let Reason::Redrivable(input) = rejected.reason { Some(input) } else { None };
         let (topic, record) = match rejected.subject {
             Subject::Record(record, topic) => (Some(topic.to_owned()), record.clone()),
             Subject::Row(row) => {
@@ -422,27 +420,9 @@ impl Receiver for Output {
             }
         };
         self.add_dead_letter(
-            DeadLetter { topic, record, cause: rejected.cause.clone(), is_kept: false },
+            DeadLetter { topic, record, cause: rejected.cause.clone(), is_kept: false, input },
             on_error,
             || rejected.describe(),
         )
-    }
-}
-
-impl DeadLetter {
-    /// Those of the record, and then those of Kafka's dead-letter queues (KIP-1191).
-    pub(crate) fn headers(&self, job: &str) -> Vec<Header> {
-        let place = self.topic.iter().flat_map(|topic| {
-            [
-                ("topic", topic.clone()),
-                ("partition", self.record.partition.to_string()),
-                ("offset", self.record.offset.to_string()),
-            ]
-        });
-        let added = place.chain([("job", job.to_owned()), ("message", self.cause.clone())]);
-        let added = added.chain(self.is_kept.then(|| ("kept", "true".to_owned()))).map(|(name, value)| {
-            Header { key: format!("__dlq.errors.{name}").into(), value: Some(value.into()) }
-        });
-        self.record.headers.iter().cloned().chain(added).collect()
     }
 }

@@ -4,7 +4,6 @@
 //! transaction. If it is not, the destinations are prepared for the new catalog, and a *barrier* is set at its LSN:
 //! there they have the rows of exactly that catalog, and store its shapes.
 
-use super::changes::{Change, Decoder, Step};
 use super::context::Context;
 use super::cutover::Cutover;
 use super::feed::Feed;
@@ -17,9 +16,10 @@ use super::verify::{Report, Verification};
 use super::{catalog, monitor, preflight};
 use crate::clock;
 use crate::cluster::FINALIZE;
-use crate::connector::postgres::ledger::Ledger;
-use crate::connector::postgres::wal::{Frame, IDLE_EVERY, PROBE_EVERY};
 use jobs::Operation;
+use postgres::ledger::Ledger;
+use postgres::pgoutput::{Change, Decoder, Step};
+use postgres::slot::{Frame, IDLE_EVERY, PROBE_EVERY};
 use sql::TablePattern;
 use std::collections::{BTreeSet, HashSet};
 use std::convert::Infallible;
@@ -105,7 +105,7 @@ impl<'a, 'm> Attempt<'a, 'm> {
             memory,
             source,
             feed,
-            decoder: Decoder::new(),
+            decoder: Decoder::default(),
             target,
             topics,
             probe: Probe::default(),
@@ -157,7 +157,7 @@ impl<'a, 'm> Attempt<'a, 'm> {
                 return if self.is_in_transaction { Ok(()) } else { self.reach(lsn) };
             }
         };
-        match self.decoder.next(message).map_err(|cause| Halt::lost(&cause))? {
+        match self.decoder.decode(message).map_err(|cause| Halt::lost(&cause))? {
             Step::Nothing => Ok(()),
             Step::Begin { commit_lsn } => self.begin(commit_lsn),
             Step::Change(change) => self.apply(change),
@@ -396,7 +396,13 @@ impl<'a, 'm> Attempt<'a, 'm> {
                 })
             }
             (
-                Some(Operation::Verify | Operation::Skip(_) | Operation::SkipDeferred | Operation::Redrive),
+                Some(
+                    Operation::Verify
+                    | Operation::Skip(_)
+                    | Operation::SkipDeferred
+                    | Operation::Redrive
+                    | Operation::Dismiss,
+                ),
                 ..,
             ) => refusal("a replication has no rejected or deferred rows"),
         };

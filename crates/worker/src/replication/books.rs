@@ -3,12 +3,12 @@
 use super::Job;
 use super::register::{Entry, Progress};
 use crate::cluster::Cluster;
-use crate::connector::postgres::server::Server;
 use crate::job::{Commit, Log, Reporter};
 use crate::stop::Stop;
 use client::ProducerRecord;
 use dataflow::{Space, State};
 use jobs::{Command, Operation, Receipt, Warning, state_gap};
+use postgres::server::Server;
 use serde::{Deserialize, Serialize};
 
 /// The most bytes in a batch of several records.

@@ -3,7 +3,7 @@
 use super::database::Database;
 use super::halt::Halt;
 use super::shape::{Catalog, Name, Shape, UserType};
-use crate::connector::postgres::quoting::{HAS_IDENTITY, joined, literal};
+use postgres::quoting::{HAS_IDENTITY, joined, literal};
 use sql::TablePattern;
 use std::collections::{HashMap, HashSet};
 
@@ -24,6 +24,7 @@ pub(super) const FINGERPRINT: &str = "
       UNION ALL SELECT xmin FROM pg_catalog.pg_namespace WHERE nspname NOT LIKE 'pg%temp%'
       UNION ALL SELECT xmin FROM pg_catalog.pg_enum
       UNION ALL SELECT xmin FROM pg_catalog.pg_publication
+      UNION ALL SELECT xmin FROM pg_catalog.pg_depend WHERE refclassid = 'pg_catalog.pg_publication'::pg_catalog.regclass
       UNION ALL SELECT xmin FROM pg_catalog.pg_publication_rel) versions";
 
 const CLASSES: &str = "pg_class c JOIN pg_namespace n ON n.oid = relnamespace";
@@ -119,7 +120,7 @@ fn matches(patterns: &[TablePattern]) -> String {
 }
 
 /// A query for the oids of the tables that match, and of their partitions.
-pub(super) fn selection(tables: &[TablePattern], excluded: &[TablePattern]) -> String {
+fn selection(tables: &[TablePattern], excluded: &[TablePattern]) -> String {
     let (tables, excluded) = (matches(tables), matches(excluded));
     format!(
         "SELECT c.oid FROM {CLASSES} WHERE {IS_ROOT} AND {tables} AND NOT {excluded}
@@ -158,10 +159,34 @@ pub(super) fn named<'a>(names: impl IntoIterator<Item = &'a Name>) -> String {
     )
 }
 
+/// A query for what publishes all rows and columns of `c` in an administrator's publication: it, an ancestor, a schema or all tables.
+fn membership(publication: &str) -> String {
+    let entries = "pg_publication_rel r WHERE prpubid = p.oid AND (prrelid = c.oid OR prrelid IN (SELECT pg_partition_ancestors(c.oid)))";
+    format!(
+        "(SELECT concat_ws(' ', p.oid, p.xmin, ARRAY(SELECT r.oid FROM {entries} ORDER BY 1), ARRAY(
+            SELECT objid FROM pg_depend WHERE (refclassid, refobjid) = (p.tableoid, p.oid) AND classid <> 'pg_publication_rel'::regclass ORDER BY 1))
+          FROM pg_publication p WHERE pubname = {0}
+            AND (nspname, relname) IN (SELECT schemaname, tablename FROM pg_publication_tables WHERE pubname = {0})
+            AND NOT EXISTS (SELECT FROM {entries} AND coalesce(to_jsonb(r) ->> 'prqual', to_jsonb(r) ->> 'prattrs') IS NOT NULL))",
+        literal(publication)
+    )
+}
+
+/// The shapes of the selected tables of the source. With an administrator's publication, the job acts as the owner of none.
+pub(super) fn of_source(source: &Database<'_>) -> Result<Catalog, Halt> {
+    let options = &source.cx.options;
+    let mut catalog = read(source, &selection(&options.tables, &options.excluded))?;
+    catalog.values_mut().for_each(|shape| shape.is_owned &= options.publication.is_none());
+    Ok(catalog)
+}
+
 /// The shapes of the tables whose oids a query gives.
 pub(super) fn read(database: &Database<'_>, chosen: &str) -> Result<Catalog, Halt> {
     let with = format!("WITH RECURSIVE chosen(id) AS ({chosen}), {COLLATIONS}");
     let [inserts, updates] = database.cx.publications.each_ref().map(|name| {
+        if database.cx.options.publication.is_some() {
+            return membership(name);
+        }
         format!(
             "(SELECT r.oid || ' ' || p.xmin FROM pg_publication p JOIN pg_publication_rel r ON prpubid = p.oid
               WHERE pubname = {} AND prrelid = c.oid AND coalesce(to_jsonb(r) ->> 'prqual', to_jsonb(r) ->> 'prattrs') IS NULL)",

@@ -7,12 +7,12 @@ use super::watch::{self, Watch};
 use super::{Job, publication_names, server, slot_name};
 use crate::clock;
 use crate::cluster::Cluster;
-use crate::connector::postgres::server::Allowed;
-use crate::connector::postgres::wal::ended;
 use crate::job::Place;
 use crate::stop::Stop;
 use client::ProducerRecord;
 use jobs::protocol::Task;
+use postgres::server::Allowed;
+use postgres::slot::ended;
 use sql::Replication;
 use std::cell::RefCell;
 use std::time::Duration;
@@ -47,8 +47,10 @@ impl<'a> Context<'a> {
         let allowed = |login| server(login)?.allowed_for(task);
         let (source, target) = (allowed(&options.source)?, options.target.as_ref().map(allowed).transpose()?);
         let (slot, watch) = (slot_name(task), monitor.watch.clone());
-        let publications = publication_names(task);
-        watch.start(source.clone(), slot.clone(), publications[1].clone(), options.needs_guard)?;
+        let publications =
+            options.publication.clone().map_or_else(|| publication_names(task), |name| [name.clone(), name]);
+        let guarded = options.publication.is_none().then(|| publications[1].clone());
+        watch.start(source.clone(), slot.clone(), guarded, options.needs_guard)?;
         let (books, monitor) = (books.into(), monitor.into());
         Ok(Self {
             task,

@@ -2,9 +2,9 @@
 
 use super::context::Context;
 use super::halt::Halt;
-use crate::connector::postgres::quoting::{SESSION, SETTINGS, without_transaction_timeout};
-use crate::connector::postgres::server::{Allowed, Connection, explain};
 use crate::stop::Stop;
+use postgres::quoting::{SESSION, SETTINGS, without_transaction_timeout};
+use postgres::server::{Allowed, Connection, explain};
 use serde::de::DeserializeOwned;
 use std::time::Duration;
 use tokio_postgres::{Client, SimpleQueryMessage};

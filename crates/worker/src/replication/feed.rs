@@ -3,14 +3,12 @@
 use super::context::Context;
 use super::halt::Halt;
 use super::watch::spawn;
-use crate::connector::postgres::guard;
-use crate::connector::postgres::oversized::{self, OVERSIZED};
-use crate::connector::postgres::quoting::{literal, quote};
-use crate::connector::postgres::wal::{
-    Collector, Frame, INVALID_TEXT, Link, Session, ended, generated_columns,
-};
 use crate::record::BATCH_BYTES;
 use crate::stop::Stop;
+use postgres::guard;
+use postgres::quoting::{literal, quote};
+use postgres::session::{Session, generated_columns};
+use postgres::slot::{Collector, Frame, Link, Slot, ended};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -39,10 +37,11 @@ impl Feed {
             "connecting to its slot"
         });
         let (allowed, slot, publications) = (cx.source.clone(), cx.slot.clone(), cx.publications.clone());
-        let (mut session, confirmed, is_unknown) = cx.in_thread(move || {
+        let has_own_publications = cx.options.publication.is_none();
+        let (session, confirmed, is_unknown) = cx.in_thread(move || {
             let mut session = Session::exclusive(&allowed, &format!("the source {}", allowed.server), &slot)?;
             let confirmed = if positions.is_empty() {
-                Ok(create(&mut session, &slot, &publications)?)
+                Ok(create(&mut session, &slot, has_own_publications.then_some(&publications))?)
             } else {
                 check(&mut session, &slot, &publications, &positions)?
             };
@@ -57,12 +56,11 @@ impl Feed {
         }
         let confirmed = confirmed.map_err(|cause| Halt::lost(&cause))?;
         let ((sender, receiver), link) = (mpsc::channel(2), Arc::<Link>::default());
-        let (own, slot, publications) = (link.clone(), cx.slot.clone(), cx.publications.clone());
+        let (own, source, name, publications) =
+            (link.clone(), cx.source.clone(), cx.slot.clone(), cx.publications.clone());
         spawn(move || {
-            let Err(stop) = session.stream(&slot, &publications, &own, Frames::default(), &sender);
-            // The source does not shut down while the connection is open.
-            drop(session);
-            let _gone = sender.blocking_send(Err(stop));
+            let slot = Slot { source: &source, name: &name, publications: &publications };
+            let _gone = sender.blocking_send(Err(slot.read(session, &own, Frames::default(), &sender)));
         })?;
         cx.watch.facts().link = link.clone();
         Ok((Self { receiver, link }, confirmed))
@@ -72,21 +70,7 @@ impl Feed {
     pub(super) fn next(&mut self, cx: &Context<'_>, wait: Duration) -> Result<Vec<Frame>, Halt> {
         let next =
             cx.cluster.runtime.block_on(async { tokio::time::timeout(wait, self.receiver.recv()).await });
-        next.map_or(Ok(Vec::new()), |frames| frames.unwrap_or_else(|| Err(ended()))).map_err(
-            |stop| match stop {
-                Stop::Retry(cause) if cause.contains(OVERSIZED) => {
-                    cx.begin("looking for a change that is too large");
-                    let (source, slot, publications) =
-                        (cx.source.clone(), cx.slot.clone(), cx.publications.clone());
-                    cx.in_thread(move || Ok(oversized::explain(&source, &slot, &publications)))
-                        .map_or_else(|halt| halt, |cause| Halt::lost(&cause))
-                }
-                Stop::Retry(cause) if cause.contains(INVALID_TEXT) => {
-                    Halt::lost(&format!("{cause}. Correct that text in the source"))
-                }
-                Stop::Retry(_) | Stop::Fail(_) => Halt::waiting(stop),
-            },
-        )
+        next.map_or(Ok(Vec::new()), |frames| frames.unwrap_or_else(|| Err(ended()))).map_err(Halt::waiting)
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -95,14 +79,16 @@ impl Feed {
 }
 
 /// The publications come first, because the slot reads them as they were at each change.
-fn create(session: &mut Session, slot: &str, publications: &[String; 2]) -> Result<u64, Stop> {
+fn create(session: &mut Session, slot: &str, publications: Option<&[String; 2]>) -> Result<u64, Stop> {
     session.drop_slots(slot, &[])?;
-    for (name, actions) in publications.iter().zip(PUBLISHED) {
+    for (name, actions) in publications.into_iter().flatten().zip(PUBLISHED) {
         let generated = generated_columns(session);
         session
             .run(&format!("CREATE PUBLICATION {} WITH (publish = '{actions}'{generated})", quote(name)))?;
     }
-    guard::install(session)?;
+    if publications.is_some() {
+        guard::install(session)?;
+    }
     session.create_slot(slot, false)
 }
 
@@ -164,5 +150,9 @@ impl Collector for Frames {
 
     fn take(&mut self) -> Vec<Frame> {
         std::mem::take(self).all
+    }
+
+    fn unreadable(&self, cause: &str) -> Stop {
+        super::halt::lost(cause)
     }
 }

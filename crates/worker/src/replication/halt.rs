@@ -20,10 +20,15 @@ pub(super) enum Halt {
     Mismatch(Name),
 }
 
+/// The failure of a replication that has lost changes.
+pub(super) fn lost(cause: &str) -> Stop {
+    Stop::fail(format!("{cause}. To copy all tables again, run its statement with --rebuild"))
+}
+
 impl Halt {
     /// Changes are lost.
     pub(super) fn lost(cause: &str) -> Self {
-        Self::Stop(Stop::fail(format!("{cause}. To copy all tables again, run its statement with --rebuild")))
+        Self::Stop(lost(cause))
     }
 
     /// A database has no trace of the job, as when its address leads to another server for a while.

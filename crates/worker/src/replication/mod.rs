@@ -3,12 +3,11 @@
 //!
 //! Each destination stores its own position and the shapes of its tables, in the transaction that writes its rows. So a
 //! worker can end at any point, and an [attempt](attempt) that fails is simply made again. The
-//! [ledger](crate::connector::postgres::ledger) and [`plan`] have the rules that keep a destination equal to the source.
+//! [ledger](postgres::ledger) and [`plan`] have the rules that keep a destination equal to the source.
 
 mod attempt;
 mod books;
 mod catalog;
-mod changes;
 mod context;
 mod cutover;
 mod database;
@@ -27,8 +26,6 @@ mod verify;
 mod watch;
 
 use crate::cluster::Cluster;
-use crate::connector::postgres::guard;
-use crate::connector::postgres::server::Server;
 use crate::job::{Place, Reporter};
 use crate::parent::Parent;
 use crate::stop::Stop;
@@ -36,6 +33,8 @@ use attempt::{Attempt, Memory};
 use context::Context;
 use halt::Halt;
 use jobs::protocol::Task;
+use postgres::guard;
+use postgres::server::Server;
 use sql::{Login, Replication};
 use std::time::Duration;
 
@@ -79,6 +78,7 @@ pub(crate) fn run(job: Job<'_>, cluster: &Cluster, parent: &Parent) -> Result<()
     if task.is_paused {
         return monitor.report_paused();
     }
+    crate::cluster::require_level(task)?;
     let (cx, mut memory) = (Context::new(job, cluster, books, monitor)?, Memory::default());
     let mut pause = PAUSE_MIN;
     loop {

@@ -3,10 +3,10 @@
 use super::books::Head;
 use super::watch::Watch;
 use crate::clock;
-use crate::connector::postgres::wal::{SILENT_MILLIS, is_recent};
 use crate::job::Reporter;
 use crate::stop::Stop;
 use jobs::{Blocked, Frontier, Slot, State, Warning, WarningKind};
+use postgres::slot::{SILENT_MILLIS, is_recent};
 use std::time::{Duration, Instant};
 
 /// A job is waiting once a database, or an activity, has made no progress for this long.

@@ -4,8 +4,8 @@
 //! the table is copied again (G21).
 
 use super::shape::{Column, Shape, UserType};
-use crate::connector::postgres::values::split_type;
 use base::planted;
+use postgres::values::split_type;
 
 /// Whether rows that were right for the old shape can be wrong for the new one.
 pub(super) fn needs_copy(old: &Shape, new: &Shape) -> bool {

@@ -3,15 +3,16 @@
 use super::catalog;
 use super::context::Context;
 use super::database::{Database, settings};
+use super::feed::is_intact;
 use super::halt::Halt;
 use super::monitor::GUARD_OPTION;
 use super::shape::{Catalog, Shape};
 use super::source::Source;
 use super::{target, topics};
-use crate::connector::postgres::guard::{self, CAN_GUARD, IS_GUARDED, IS_SYNCHRONOUS, UNGUARDED};
-use crate::connector::postgres::quoting::{joined, literal, quote};
-use crate::connector::postgres::server::Server;
 use crate::stop::Stop;
+use postgres::guard::{self, CAN_GUARD, IS_GUARDED, IS_SYNCHRONOUS, UNGUARDED};
+use postgres::quoting::{joined, literal, quote};
+use postgres::server::Server;
 use std::collections::BTreeSet;
 
 /// Differs between any two databases.
@@ -26,7 +27,7 @@ const CREATE: (&str, &str) = (
     "needs GRANT CREATE ON DATABASE {database} TO {user}",
 );
 /// A condition, and what is missing without it.
-const OF_SOURCE: [(&str, &str); 7] = [
+const OF_SOURCE: [(&str, &str); 6] = [
     VERSION,
     PRIMARY,
     ("current_setting('wal_level') = 'logical'", "needs ALTER SYSTEM SET wal_level = logical, and a restart"),
@@ -44,7 +45,6 @@ const OF_SOURCE: [(&str, &str); 7] = [
          FROM pg_roles WHERE rolname = current_user",
         "needs ALTER USER {user} REPLICATION",
     ),
-    CREATE,
 ];
 const OF_TARGET: [(&str, &str); 3] = [VERSION, PRIMARY, CREATE];
 const TABLES_SHOWN: usize = 10;
@@ -74,16 +74,23 @@ fn check<'a>(cx: &'a Context<'a>) -> Result<(), Halt> {
                 None => format!("{} {UNGUARDED}: {}", source.subject, guard::remedy(GUARD_OPTION)),
             });
         }
-        let all = catalog::read(&source, &catalog::selection(&cx.options.tables, &cx.options.excluded))?;
+        let all = catalog::of_source(&source)?;
         if all.is_empty() {
             missing.push("no table of the source matches 'tables'; names are case-sensitive".to_owned());
         }
         tables = all.into_iter().filter(|(_, shape)| shape.unsupported.is_none()).collect();
-        missing.extend(denied(
-            &source,
-            &cx.source.server.user,
-            tables.values().filter(|shape| shape.is_leaf()),
-        ));
+        let (user, leaves) = (&cx.source.server.user, tables.values().filter(|shape| shape.is_leaf()));
+        if let Some(publication) = &cx.options.publication {
+            missing.extend(unpublished(&source, publication, leaves.clone())?);
+            missing.extend(unreadable(&source, user, leaves));
+        } else {
+            missing.extend(unmet(&source, &cx.source.server, &[CREATE])?);
+            missing.extend(denied(&source, user, leaves.clone()));
+            if leaves.clone().any(|shape| !shape.is_owned) {
+                let other = ". Without ownership, name an administrator's publication in 'source.publication'";
+                missing.last_mut().into_iter().for_each(|last| last.push_str(other));
+            }
+        }
         missing.extend(without_identity(&source, &tables)?);
         missing.extend(
             cx.options.topic_prefix.as_ref().and_then(|prefix| topics::check_names(prefix, &tables).err()),
@@ -155,16 +162,45 @@ fn denied<'a>(
     user: &str,
     tables: impl Iterator<Item = &'a Shape> + Clone,
 ) -> Vec<String> {
-    let list = |has: fn(&Shape) -> bool| names(tables.clone().filter(|shape| !has(shape)));
     let (subject, role) = (&database.subject, quote(user));
-    let foreign = list(|shape| shape.is_owned).map(|names| {
+    let foreign = names(tables.clone().filter(|shape| !shape.is_owned)).map(|names| {
         format!("in {subject}, {user} does not own {names}: run GRANT OWNER_ROLE TO {role}, or ALTER TABLE … OWNER TO {role}")
     });
-    let hidden = list(|shape| shape.is_readable || !shape.is_owned).map(|names| {
-        let remedy = "it needs USAGE on the schema, SELECT, and BYPASSRLS if row security is forced";
-        format!("in {subject}, {user} cannot read all rows of {names}: {remedy}")
-    });
-    foreign.into_iter().chain(hidden).collect()
+    foreign.into_iter().chain(unreadable(database, user, tables.filter(|shape| shape.is_owned))).collect()
+}
+
+fn unreadable<'a>(
+    database: &Database<'_>,
+    user: &str,
+    tables: impl Iterator<Item = &'a Shape>,
+) -> Option<String> {
+    names(tables.filter(|shape| !shape.is_readable)).map(|names| {
+        let remedy = "it needs USAGE on the schema, SELECT, and BYPASSRLS if row security applies";
+        format!("in {}, {user} cannot read all rows of {names}: {remedy}", database.subject)
+    })
+}
+
+/// What an administrator's publication lacks.
+fn unpublished<'a>(
+    source: &Database<'_>,
+    publication: &str,
+    tables: impl Iterator<Item = &'a Shape>,
+) -> Result<Option<String>, Halt> {
+    let subject = &source.subject;
+    if source
+        .texts(&format!("{} INTERSECT {}", is_intact(publication, 0), is_intact(publication, 1)))?
+        .is_empty()
+    {
+        return Ok(Some(format!(
+            "{subject} has no publication {publication} with insert, update, delete and truncate"
+        )));
+    }
+    Ok(names(tables.filter(|shape| shape.published[0].is_none())).map(|names| {
+        format!(
+            "in {subject}, the publication {publication} lacks {names}: add them without a row filter, a column list or \
+             publish_via_partition_root, or leave them out of 'tables'"
+        )
+    }))
 }
 
 fn check_target(target: &Database<'_>, user: &str, tables: &Catalog) -> Result<Vec<String>, Halt> {

@@ -1,12 +1,12 @@
 //! What a destination stores about its tables. It does not grow with their rows.
 
-use super::changes::Relation;
 use super::halt::Halt;
 use super::plan;
 use super::shape::{Catalog, Column, Name, Shape};
 use crate::cluster::Offsets;
-use crate::connector::postgres::ledger::Position;
 use jobs::{Warning, WarningKind};
+use postgres::ledger::Position;
+use postgres::pgoutput::Relation;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 

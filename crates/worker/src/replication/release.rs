@@ -2,12 +2,12 @@
 
 use super::{Job, server, slot_name, target};
 use crate::cluster::Cluster;
-use crate::connector::postgres::guard;
-use crate::connector::postgres::quoting::literal;
-use crate::connector::postgres::wal::Session;
 use crate::stop::Stop;
 use client::AdminError;
 use jobs::State;
+use postgres::guard;
+use postgres::quoting::literal;
+use postgres::session::Session;
 
 pub(super) fn run(Job { task, options, .. }: &Job<'_>, cluster: &Cluster) -> Result<(), Stop> {
     // A job that has got another source still has its state topic.

@@ -1,6 +1,6 @@
 //! A table as PostgreSQL's catalog describes it. Destinations store the shapes that their rows have.
 
-use crate::connector::postgres::quoting::quote;
+use postgres::quoting::quote;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -134,6 +134,22 @@ impl Shape {
 
     pub(super) fn root(&self) -> &Name {
         self.ancestors.last().unwrap_or(&self.name)
+    }
+
+    /// Where the columns of its key are in the changes of a relation. `None` if those do not identify their rows in that way.
+    pub(super) fn key_in(&self, relation: &postgres::pgoutput::Relation) -> Option<Vec<usize>> {
+        let identity = relation.columns.iter().filter(|column| column.is_key() && !relation.is_full).count();
+        let place = |name: &String| {
+            let type_oid = self.column(name)?.type_oid;
+            relation.columns.iter().position(|own| {
+                *own.name == **name && own.type_id == type_oid && (identity == 0 || own.is_key())
+            })
+        };
+        self.key
+            .iter()
+            .map(place)
+            .collect::<Option<_>>()
+            .filter(|_| identity == 0 || identity == self.key.len())
     }
 
     pub(super) fn column(&self, name: &str) -> Option<&Column> {

@@ -7,13 +7,13 @@ use super::feed;
 use super::halt::Halt;
 use super::shape::{Catalog, Column, Name, Shape};
 use crate::clock;
-use crate::connector::postgres::guard;
-use crate::connector::postgres::quoting::{COMMIT_LOCALLY, HAS_IDENTITY, joined, literal, quote, quote_all};
-use crate::connector::postgres::values::sql_type;
-use crate::connector::postgres::wal::Session;
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _};
 use jobs::{Warning, WarningKind};
+use postgres::guard;
+use postgres::quoting::{COMMIT_LOCALLY, HAS_IDENTITY, joined, literal, quote, quote_all};
+use postgres::session::Session;
+use postgres::values::sql_type;
 use std::time::Duration;
 
 /// About the most bytes that one read of a table returns.
@@ -59,6 +59,8 @@ pub(super) struct Omissions {
 pub(super) struct Snapshot<'a> {
     source: Source<'a>,
     pub(super) lsn: u64,
+    /// A time of the source's clock before which none of the later transactions has committed.
+    pub(super) millis: i64,
 }
 
 impl Survey {
@@ -109,10 +111,9 @@ impl<'a> Source<'a> {
 
     fn read_survey(&self, lsn: u64, millis: i64) -> Result<Survey, Halt> {
         let (options, fingerprint) = (&self.0.cx.options, self.0.text(FINGERPRINT)?);
-        let mut catalog = catalog::read(&self.0, &catalog::selection(&options.tables, &options.excluded))?;
+        let mut catalog = catalog::of_source(&self.0)?;
         let append_only = catalog::append_only(&self.0)?;
-        let omission =
-            |shape: &Shape| omission(shape, &options.source.user, append_only.contains(&shape.oid));
+        let omission = |shape: &Shape| omission(shape, options, append_only.contains(&shape.oid));
         let mut warnings = Vec::from_iter(catalog.values().filter_map(omission));
         let is_usable = |shape: &Shape| {
             shape.unsupported.is_none()
@@ -137,7 +138,15 @@ impl<'a> Source<'a> {
 
     /// The statements that make the publications fit a catalog. Each locks one table, and returns true if its publication was locked.
     pub(super) fn publication_changes(&self, catalog: &Catalog) -> Result<Vec<String>, Halt> {
+        for (at, publication) in self.0.cx.publications.iter().enumerate() {
+            if self.0.texts(&feed::is_intact(publication, at))?.is_empty() {
+                return Err(Halt::lost(&feed::altered(publication)));
+            }
+        }
         let mut statements = Vec::new();
+        if self.0.cx.options.publication.is_some() {
+            return Ok(statements);
+        }
         let updates = &self.0.cx.publications[1];
         // An upgrade to PostgreSQL 18 leaves it so, and that rejects updates of such a table with `REPLICA IDENTITY FULL`.
         let omits_generated = format!(
@@ -153,9 +162,6 @@ impl<'a> Source<'a> {
             statements.push(joined(self.0.cx.publications.iter().map(alter), "; "));
         }
         for (at, publication) in self.0.cx.publications.iter().enumerate() {
-            if self.0.texts(&feed::is_intact(publication, at))?.is_empty() {
-                return Err(Halt::lost(&feed::altered(publication)));
-            }
             let members: Vec<(u32, Name)> = self.0.json(&format!(
                 "SELECT json_build_array(c.oid::int8, ARRAY[nspname, relname]) FROM pg_publication p
                  JOIN pg_publication_rel ON prpubid = p.oid JOIN pg_class c ON c.oid = prrelid
@@ -254,12 +260,23 @@ fn is_about_shape(code: &str) -> bool {
 }
 
 /// What a replication leaves out of a table.
-fn omission(shape: &Shape, user: &str, is_append_only: bool) -> Option<Warning> {
-    let (name, quoted) = (&shape.name, shape.name.quoted());
+fn omission(shape: &Shape, options: &sql::Replication, is_append_only: bool) -> Option<Warning> {
+    let (name, quoted, user) = (&shape.name, shape.name.quoted(), &options.source.user);
     let (cause, remedy) = if let Some(why) = &shape.unsupported {
         (format!("{name} {why}, so it is not replicated"), "Add it to 'tables.exclude'".to_owned())
     } else if !shape.is_leaf() {
         return None;
+    } else if let Some(publication) = options.publication.as_ref().filter(|_| shape.published[0].is_none()) {
+        let remedy = format!(
+            "Run ALTER PUBLICATION {} ADD TABLE {quoted}, or add it to 'tables.exclude'",
+            quote(publication)
+        );
+        (
+            format!(
+                "{name} is not replicated, because the publication {publication} lacks it, or filters it"
+            ),
+            remedy,
+        )
     } else if !shape.is_owned && shape.published[usize::from(shape.has_identity)].is_none() {
         let remedy =
             format!("Run ALTER TABLE {quoted} OWNER TO {}, or add it to 'tables.exclude'", quote(user));
@@ -294,6 +311,8 @@ impl<'a> Snapshot<'a> {
         let (source, allowed, millis) = (Source::connect(cx)?, cx.source.clone(), clock::now_millis());
         // The watch finds it by this name.
         source.0.run(&format!("SET application_name = {}", literal(&cx.slot)))?;
+        let now =
+            source.0.json("SELECT floor(extract(epoch FROM now()) * 1000)::int8")?.pop().unwrap_or(millis);
         let (subject, slot) = (source.0.subject.clone(), cx.slot.clone());
         let (_exporter, (lsn, name)) = cx.in_thread(move || {
             let mut session = Session::open(&allowed, &subject, true)?;
@@ -304,7 +323,7 @@ impl<'a> Snapshot<'a> {
             literal(&name)
         ))?;
         let survey = source.read_survey(lsn, millis)?;
-        source.0.run("ROLLBACK TO unlocked").map(|()| (Self { source, lsn }, survey))
+        source.0.run("ROLLBACK TO unlocked").map(|()| (Self { source, lsn, millis: now }, survey))
     }
 
     /// Runs something while a table is locked. The lock ends with it, so that DDL on the other tables does not wait.

@@ -2,11 +2,12 @@
 //! and DDL working, and lets the server shut down.
 
 use crate::clock;
-use crate::connector::postgres::guard::{self, IS_SYNCHRONOUS, Risks};
-use crate::connector::postgres::quoting::{IS_BLOCKING, literal};
-use crate::connector::postgres::server::Allowed;
-use crate::connector::postgres::wal::{Link, PROBE_EVERY, Session};
 use crate::stop::Stop;
+use postgres::guard::{self, IS_SYNCHRONOUS, Risks};
+use postgres::quoting::{IS_BLOCKING, literal};
+use postgres::server::Allowed;
+use postgres::session::Session;
+use postgres::slot::{Link, PROBE_EVERY};
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -38,19 +39,19 @@ impl Watch {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Runs for as long as the worker.
+    /// Runs for as long as the worker. `updates` is the job's own publication of those, if it has one.
     pub(super) fn start(
         &self,
         allowed: Allowed,
         slot: String,
-        updates: String,
+        updates: Option<String>,
         needs_guard: bool,
     ) -> Result<(), Stop> {
         let watch = self.clone();
         spawn(move || {
             loop {
                 if let Ok(mut session) = Session::open(&allowed, "", false) {
-                    let Err(_) = watch.follow(&mut session, &slot, &updates, needs_guard);
+                    let Err(_) = watch.follow(&mut session, &slot, updates.as_deref(), needs_guard);
                     // A server that shuts down ends this session, and then waits for the WAL sender.
                     watch.facts().link.closed.cancel();
                 }
@@ -64,7 +65,7 @@ impl Watch {
         &self,
         session: &mut Session,
         slot: &str,
-        updates: &str,
+        updates: Option<&str>,
         needs_guard: bool,
     ) -> Result<Infallible, Stop> {
         let progress = format!(
@@ -88,10 +89,12 @@ impl Watch {
             if session.row::<0>(&blocking)?.is_some() {
                 self.facts().has_yielded = true;
             }
-            guard::unpublish(session, updates)?;
-            // Without a slot, the job has published nothing.
-            let is_unguarded = !retained.is_empty() && !guard::install(session)? && needs_guard;
-            self.facts().risks.is_unguarded = is_unguarded;
+            if let Some(updates) = updates {
+                guard::unpublish(session, updates)?;
+                // Without a slot, the job has published nothing.
+                let is_unguarded = !retained.is_empty() && !guard::install(session)? && needs_guard;
+                self.facts().risks.is_unguarded = is_unguarded;
+            }
             clock::sleep(PROBE_EVERY);
         }
     }

@@ -7,6 +7,7 @@ mod poller;
 mod stalls;
 mod start;
 mod streams;
+mod tombstones;
 mod topic;
 mod watch;
 mod withheld;

@@ -6,6 +6,7 @@ use super::log_ends::LogEnds;
 use super::poller::{Poller, partition};
 use super::stalls::Response;
 use super::start::start_offsets;
+use super::tombstones::Tombstones;
 use super::topic::stable_ends;
 use super::watch::Watch;
 use crate::clock;
@@ -45,6 +46,9 @@ pub(crate) struct Progress {
     pub(crate) starts: Offsets,
     #[serde(default)]
     pub(crate) leaders: Leaders,
+    /// About when a compacted topic was last read to its end. From state format 3 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    current_ms: Option<i64>,
 }
 
 /// Records of one partition.
@@ -269,6 +273,7 @@ impl<'a> Streams<'a> {
             self.note_withheld();
         }
         self.note_stalls();
+        self.require_tombstones()?;
         if has_more || before != self.open_partitions().count() {
             self.assign();
         }
@@ -359,6 +364,45 @@ impl<'a> Streams<'a> {
                 }
             }
         }
+    }
+
+    /// Makes the job stop if it may have missed a deletion in a topic with updates.
+    pub(crate) fn watch_tombstones(&mut self, topic: &str) -> Result<(), Stop> {
+        const DEFAULT_MILLIS: i64 = 86_400_000;
+        if let Some(watch) = self.watches.get_mut(topic)
+            && self.poller.cluster.is_compacted(topic)? != Some(false)
+        {
+            let millis =
+                self.poller.cluster.config(topic, "delete.retention.ms")?.and_then(|text| text.parse().ok());
+            watch.tombstones = Some(Tombstones::new(millis.unwrap_or(DEFAULT_MILLIS)));
+        }
+        Ok(())
+    }
+
+    fn require_tombstones(&mut self) -> Result<(), Stop> {
+        for (topic, own) in &mut self.progress {
+            let Some(tombstones) = self.watches.get_mut(topic).and_then(|watch| watch.tombstones.as_mut())
+            else {
+                continue;
+            };
+            let fetched = |index: &i32| self.poller.consumer.fetched(&partition(topic, *index));
+            let gaps = own.positions.keys().filter_map(|index| Some((*index, fetched(index)?.gap_end?.0)));
+            if tombstones.are_missed(gaps.collect(), own.current_ms, clock::now_millis()) {
+                return Err(Stop::fail(format!(
+                    "it has been behind in {topic} for longer than its delete.retention.ms of {}, and compaction has removed unread records, \
+                     so deleted rows could stay. Run its statement with --rebuild",
+                    tombstones.retention_millis
+                )));
+            }
+            if own
+                .positions
+                .iter()
+                .all(|(index, at)| fetched(index).is_some_and(|it| *at >= it.end.0 && it.age <= FRESH))
+            {
+                tombstones.note_current(&mut own.current_ms, clock::now_millis());
+            }
+        }
+        Ok(())
     }
 
     /// Begins to look for stalled writes of a topic that has a watermark.

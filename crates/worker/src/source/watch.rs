@@ -2,6 +2,7 @@
 
 use super::log_ends::LogEnds;
 use super::stalls::Stalls;
+use super::tombstones::Tombstones;
 use super::withheld::Withheld;
 use base::Uuid;
 use client::{AdminError, TopicDescription};
@@ -30,6 +31,8 @@ pub(super) struct Watch {
     pub(super) withheld: Withheld,
     /// Only a topic with a watermark has them.
     pub(super) log_ends: Option<LogEnds>,
+    /// Only a compacted topic with the updates of a job's table has them.
+    pub(super) tombstones: Option<Tombstones>,
 }
 
 impl Watch {
@@ -44,6 +47,7 @@ impl Watch {
             stalls: Stalls::default(),
             withheld: Withheld::default(),
             log_ends: None,
+            tombstones: None,
         }
     }
 

@@ -1,239 +1,166 @@
-//! The rows of change events that have no key. An event finds its old row by its content, in any partition.
+//! Change events without a primary key. Each retracts its `before` as it stands: a row with the same values, in any partition.
 //!
-//! Partitions have no common order, so a deletion can be read before its insertion. It is kept as a *pending retraction*, which
-//! cancels that insertion. It never cancels a later one: then the topic begins after the row's insertion, and the equal row is new.
-//!
-//! An old row with placeholders never meets its insertion either. So a strict table rejects an event whose old row is unknown: at
-//! once if the topic has one partition (G32), and otherwise when it is [overdue](super::overdue).
+//! Partitions have no common order, so a retraction can be read before its insertion. It is then *pending*, and cancels that
+//! insertion. One whose row is absent is ambiguous: at once if the topic has one partition (G32), and otherwise when it is
+//! [overdue](super::overdue).
 
-use super::by_key::Retention;
+use super::by_record::ANY_PARTITION;
 use super::content::{Content, Undeclared};
-use super::index::{Found, Index};
-use super::lifetimes::{Lifetimes, Point};
-use super::remedies::{NO_MATCH, SECOND_SNAPSHOT, UNAVAILABLE};
-use super::snapshots::Snapshots;
-use super::stored::{Change, decode, encode};
-use crate::format::UNCHANGED;
+use super::overdue::Overdue;
+use super::stored::{Retention, Target, decode, deletion, encode};
+use crate::clock;
 use crate::format::changelog::Event;
 use crate::record::Record;
+use arrow::datatypes::FieldRef;
 use bytes::Bytes;
+use dataflow::encoding::digest;
 use dataflow::{Entry, Space, State};
-use sql::{Error, Result};
+use sql::{Reading, Result, Table};
 
-/// In place of the partition at the start of a row's key, which then ends with the partition.
-pub(super) const ANY_PARTITION: i32 = -1;
+/// The most rows with equal declared columns that are compared after the source has added or dropped a column.
+const SCAN_MAX: usize = 1_000;
 /// In place of the shape of all rows.
 const SEVERAL_SHAPES: &[u8] = &[0];
 
 pub(super) struct ByContent {
-    /// The scopes in the index.
+    /// What the places of rows and of pending retractions begin with.
     rows: Vec<u8>,
     pending: Vec<u8>,
     /// It is set from the first pending retraction on, and spares other topics the search for one.
     has_pending: Vec<u8>,
-    /// It has the [shape](Undeclared::shape) of all tagged rows. While there is only one, a search needs no scan.
+    /// It has the [shape](Undeclared::shape) of all rows. While there is only one, a search needs no scan.
     shape: Vec<u8>,
-    snapshots: Snapshots,
-    has_cancelled: bool,
-    /// The place of the latest pending retraction of a strict table, until it is taken.
-    pub(super) awaited: Option<Vec<u8>>,
-    pub(super) index: Index,
-    pub(super) lifetimes: Lifetimes,
+    columns: Vec<FieldRef>,
+    /// Whether its events can have placeholders, so that their undeclared columns are part of a row's place.
+    has_tags: bool,
+    reading: Reading,
+    pub(super) overdue: Overdue,
 }
 
 /// A row of an event.
-struct Row<'a> {
-    text: &'a str,
+struct Row {
     content: Content,
-    /// `None` if only the declared columns count (G33).
     undeclared: Option<Undeclared>,
 }
 
-impl Row<'_> {
-    fn tag(&self) -> Vec<u8> {
-        self.undeclared.as_ref().map(Undeclared::digest).unwrap_or_default()
+impl Row {
+    /// What the places of the rows with the same declared values begin with.
+    fn prefix(&self, scope: &[u8]) -> Vec<u8> {
+        [scope, &self.content.digests()].concat()
     }
 
-    fn digests(&self) -> Vec<u8> {
-        [self.content.digests(&[]), self.tag()].concat()
+    /// The same for those with the same members and values.
+    fn exact_prefix(&self, scope: &[u8]) -> Vec<u8> {
+        let tag = self.undeclared.as_ref().map(Undeclared::digest).unwrap_or_default();
+        [&self.prefix(scope)[..], &digest(&self.content.absences()), &tag].concat()
     }
 }
 
 impl ByContent {
-    /// That of the source with a number.
-    pub(super) fn new(number: u16, rows: Space, index: Index) -> Self {
+    /// Those of the source with a number.
+    pub(super) fn new(number: u16, rows: Space, table: &Table, reading: Reading) -> Self {
         let pending = Space::of_caller(number + 1, 5);
         Self {
             rows: rows.key(&[&ANY_PARTITION.to_be_bytes()]),
             pending: pending.key(&[&[1]]),
             has_pending: pending.key(&[&[0]]),
             shape: pending.key(&[&[2]]),
-            snapshots: Snapshots::new(number),
-            has_cancelled: false,
-            awaited: None,
-            index,
-            lifetimes: Lifetimes::new(number),
+            columns: table.fields().to_vec(),
+            has_tags: super::is_debezium(table),
+            reading,
+            overdue: Overdue::new(number),
         }
     }
 
-    /// `found` is the place of the old row if state format 1 has stored it. A rejected event changes no row.
-    pub(super) fn change(
-        &mut self,
-        (record, event): (&Record, &Event),
-        found: Option<Vec<u8>>,
-        (is_strict, retention): (bool, Retention),
-        state: &mut State,
-    ) -> Result<Result<Change, Error>> {
-        let (at, is_exact) = (Point::of(record), is_strict && !base::planted!(G33));
-        let [old, new] = [&event.before, &event.after].map(|text| {
-            let text = text.as_deref()?;
-            let undeclared = is_exact.then(|| Undeclared::of(text, &self.index.columns));
-            Some(Row { text, content: self.index.content(text), undeclared })
-        });
-        if is_strict
-            && (self.snapshots.shows_second(event, at, state)?
-                || self.is_read_again((event, at), new.as_ref(), state)?)
-        {
-            return Ok(Err(Error::new(SECOND_SNAPSHOT)));
-        }
-        let retracted = |own: &Self, state: &State| {
-            new.as_ref().map_or(Ok(Ok(None)), |row| own.retracted(row, at, state))
-        };
-        if let Err(rejection) = retracted(self, state)? {
-            return Ok(Err(rejection));
-        }
-        let old = match old.filter(|_| found.is_none()) {
-            Some(row) => self.delete(&row, at, (is_strict, retention), state)?,
-            None => Ok(found),
-        };
-        let (Ok(old), Some(row)) = (&old, &new) else { return Ok(old.map(|old| (old, None))) };
-        // The deletion may have made another one pending.
-        let Ok(Some(place)) = retracted(self, state)? else {
-            return Ok(Ok((old.clone(), Some(self.place(&self.rows, row, at, state)?))));
-        };
-        self.lifetimes.add(&row.digests(), [at, stored_at(&place, state)?], retention, state);
-        state.delete(place);
-        self.has_cancelled = true;
-        Ok(Ok((old.clone(), None)))
+    fn row(&self, text: &str) -> Row {
+        let undeclared = self.has_tags.then(|| Undeclared::of(text, &self.columns));
+        Row { content: Content::of(text, &self.columns), undeclared }
     }
 
-    /// Two snapshots in a row look like one with equal rows.
-    fn is_read_again(
-        &self,
-        (event, at): (&Event, Point),
-        row: Option<&Row<'_>>,
-        state: &mut State,
-    ) -> Result<bool> {
-        let Some(row) = row.filter(|_| event.snapshot.is_some()) else { return Ok(false) };
-        if self.snapshots.repeats(&row.digests(), state)? {
-            return Ok(true);
-        }
-        // Its columns may have changed. An update in another partition may have been read first, and have restored the row.
-        let equal =
-            self.find(&self.rows, row, state, |(key, value)| Ok(point(key, value)?.may_precede(at)))?;
-        Ok(!matches!(equal, Ok(None)) && matches!(self.retracted(row, at, state)?, Ok(None)))
-    }
-
-    /// Whether an old row lacks a large value, and fits a row that differs from the one at a place.
-    fn is_ambiguous(&self, row: &Row<'_>, place: &[u8], state: &State) -> Result<bool> {
-        if !UNCHANGED.iter().any(|marker| row.text.contains(marker)) {
-            return Ok(false);
-        }
-        let found = decode(0, &state.get(place)?.unwrap_or_default())?.value;
-        let other = self.find(&self.rows, row, state, |(_, stored)| Ok(decode(0, stored)?.value != found))?;
-        Ok(!matches!(other, Ok(None)))
-    }
-
-    /// Whether the last pending retraction has met its insertion since the previous call.
-    pub(super) fn has_settled(&mut self, state: &State) -> bool {
-        std::mem::take(&mut self.has_cancelled) && state.prefixed(&self.pending).next().is_none()
-    }
-
-    /// Pairs a deletion with an insertion, or makes it pending. Returns the row that goes.
-    fn delete(
-        &mut self,
-        row: &Row<'_>,
-        mut at: Point,
-        (is_strict, retention): (bool, Retention),
-        state: &mut State,
-    ) -> Result<Found> {
-        let (digests, mut from) = (row.digests(), at.timestamp);
-        loop {
-            let is_earlier = |(key, value): &Entry| Ok(point(key, value)?.may_precede(at));
-            match self.find(&self.rows, row, state, is_earlier)? {
-                Ok(None) => {}
-                Ok(Some(place)) if is_strict && self.is_ambiguous(row, &place, state)? => {
-                    return Ok(Err(Error::new(UNAVAILABLE)));
-                }
-                Ok(Some(place)) => {
-                    self.lifetimes.add(&digests, [stored_at(&place, state)?, at], retention, state);
-                    return Ok(Ok(Some(place)));
-                }
-                rejection @ Err(_) => return Ok(rejection),
+    /// Applies an event whose new row is the value of `new`. False if its old row is absent, and then nothing has changed.
+    pub(super) fn apply(&mut self, event: &Event, new: Record, to: &mut Target<'_>) -> Result<bool> {
+        if let Some(before) = &event.before {
+            let row = self.row(before);
+            if let Some((place, stored)) = self.find(&self.rows, &row, event, to.state)? {
+                let partition = place.last_chunk().map_or(0, |partition| i32::from_be_bytes(*partition));
+                to.changes.push(deletion(decode(partition, &stored)?, &new, self.reading));
+                to.state.delete(place);
+            } else if to.retention == Retention::None && !base::planted!(G32) {
+                return Ok(false);
+            } else {
+                let retraction = Record { value: Some(Bytes::from(before.clone())), ..new.clone() };
+                let place = self.store(&self.pending, &row, &retraction, to.state)?;
+                self.overdue.add(&place, &retraction, clock::now_millis(), to.state);
+                to.state.put(self.has_pending.clone(), vec![1]);
             }
-            let can_be_overdue = is_strict && retention != Retention::None;
-            if !can_be_overdue && let Some(rejection) = self.index.unmatched(&row.content, state)? {
-                return Ok(Err(rejection));
+        }
+        if new.value.is_some() {
+            let row = self.row(&new.text());
+            if to.state.get(&self.has_pending)?.is_some()
+                && let Some((place, _)) = self.find(&self.pending, &row, event, to.state)?
+            {
+                to.state.delete(place);
+                // The deletion before it is no longer half of an update.
+                to.changes.last_mut().into_iter().for_each(|last| last.is_updated = false);
+            } else {
+                self.store(&self.rows, &row, &new, to.state)?;
+                to.changes.push(new);
             }
-            let Some([begin, end]) = self.lifetimes.take(&digests, at, from, state)? else { break };
-            self.lifetimes.add(&digests, [begin, at], retention, state);
-            (at, from) = (end, end.timestamp.saturating_add(1));
         }
-        if is_strict && retention == Retention::None && !base::planted!(G32) {
-            return Ok(Err(Error::new(NO_MATCH)));
-        }
-        let (place, value) =
-            (self.place(&self.pending, row, at, state)?, Some(Bytes::copy_from_slice(row.text.as_bytes())));
-        self.awaited = is_strict.then(|| place.clone());
-        state.set(
-            place,
-            encode(&Record { value, offset: at.offset, timestamp: Some(at.timestamp), ..Record::default() }),
-            false,
-        );
-        state.put(self.has_pending.clone(), vec![1]);
-        Ok(Ok(None))
+        Ok(true)
     }
 
-    /// The pending retraction that cancels an insertion.
-    fn retracted(&self, row: &Row<'_>, at: Point, state: &State) -> Result<Found> {
-        if state.get(&self.has_pending)?.is_none() {
-            return Ok(Ok(None));
-        }
-        self.find(&self.pending, row, state, |(key, value)| {
-            let deletion = point(key, value)?;
-            Ok(deletion.partition != at.partition && at.may_precede(deletion))
-        })
-    }
-
-    fn find(
-        &self,
-        scope: &[u8],
-        Row { content, undeclared, .. }: &Row<'_>,
-        state: &State,
-        is_eligible: impl Fn(&Entry) -> Result<bool>,
-    ) -> Result<Found> {
-        let Some(undeclared) = undeclared else {
-            return self.index.find((scope, content), state, is_eligible);
+    /// A row with the same declared values. An old row may have placeholders, and only its undeclared columns may tell it from a
+    /// row that has those as values. So they have to agree too (G33), unless the source has added or dropped them.
+    fn find(&self, scope: &[u8], row: &Row, event: &Event, state: &State) -> Result<Option<Entry>> {
+        let first = |prefix: Vec<u8>| Ok(state.prefixed(&prefix).next().transpose()?);
+        let Some(undeclared) =
+            row.undeclared.as_ref().filter(|_| event.may_have_placeholders && !base::planted!(G33))
+        else {
+            return first(row.prefix(scope));
         };
-        let place = Index::find_tagged((scope, content, undeclared), state, &is_eligible)?;
-        if place.is_some() || state.get(&self.shape)? == Some(undeclared.shape(content)) {
-            return Ok(Ok(place));
+        let exact = first(row.exact_prefix(scope))?;
+        if exact.is_some() || state.get(&self.shape)? == Some(undeclared.shape(&row.content)) {
+            return Ok(exact);
         }
-        self.index.find_exactly((scope, content, undeclared), state, is_eligible)
+        for entry in state.prefixed(&row.prefix(scope)).take(SCAN_MAX) {
+            let entry = entry?;
+            if undeclared.agrees(&decode(0, &entry.1)?.text()) {
+                return Ok(Some(entry));
+            }
+        }
+        Ok(None)
     }
 
-    /// A free place. Equal rows are sorted so that an event meets the nearest in time first, and leaves the others to their own events.
-    fn place(&self, scope: &[u8], row: &Row<'_>, at: Point, state: &mut State) -> Result<Vec<u8>> {
+    /// Whether the old row of an event is a stored one.
+    pub(super) fn matches(&self, event: &Event, before: &str, stored: &Record) -> bool {
+        let Row { content, undeclared } = self.row(before);
+        content.digests() == Content::of(&stored.text(), &self.columns).digests()
+            && undeclared.is_none_or(|own| !event.may_have_placeholders || own.agrees(&stored.text()))
+    }
+
+    /// Moves a row that an earlier release has stored to the place of its content.
+    pub(super) fn adopt(&self, place: Vec<u8>, record: &Record, state: &mut State) -> Result<()> {
+        let row = self.row(&record.text());
+        if !place.starts_with(&row.prefix(&self.rows)) {
+            state.delete(place);
+            self.store(&self.rows, &row, record, state)?;
+        }
+        Ok(())
+    }
+
+    /// Returns its place. Equal rows are sorted so that an event meets the nearest in time first.
+    fn store(&self, scope: &[u8], row: &Row, record: &Record, state: &mut State) -> Result<Vec<u8>> {
         row.undeclared.iter().try_for_each(|own| self.note_shape(own.shape(&row.content), state))?;
-        let order = if scope == self.pending { at.timestamp } else { !at.timestamp };
-        let mut start = self.index.add(scope, &row.content, state)?;
-        start.extend(row.tag());
-        start.extend([order, at.offset].into_iter().flat_map(i64::to_be_bytes));
+        let (mut start, time) = (row.exact_prefix(scope), record.timestamp.unwrap_or(0).max(0));
+        let order = if scope == self.pending { time } else { !time };
+        start.extend([order, record.offset].into_iter().flat_map(i64::to_be_bytes));
         // One record can have several equal rows.
         loop {
-            let key = [&start[..], &at.partition.to_be_bytes()].concat();
-            if state.get(&key)?.is_none() {
-                return Ok(key);
+            let place = [&start[..], &record.partition.to_be_bytes()].concat();
+            if state.get(&place)?.is_none() {
+                state.set(place.clone(), encode(record), false);
+                return Ok(place);
             }
             start.push(0);
         }
@@ -252,53 +179,42 @@ impl ByContent {
     }
 }
 
-/// That of a row or a pending retraction in the state.
-fn point(key: &[u8], value: &[u8]) -> Result<Point> {
-    Ok(Point::of(&decode(key.last_chunk().map_or(0, |partition| i32::from_be_bytes(*partition)), value)?))
-}
-
-fn stored_at(place: &[u8], state: &State) -> Result<Point> {
-    point(place, &state.get(place)?.unwrap_or_default())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use arrow::datatypes::{DataType, Field};
+    use crate::format::Schemas;
+    use crate::parent::Parent;
     use base::plant::{Bug, assert_caught};
 
     /// A row before and after.
     type Step = (Option<String>, Option<String>);
 
-    /// The sum of `v` that some events with possible placeholders leave in a table, and the number of rejected events.
-    fn apply(columns: &[&str], steps: impl IntoIterator<Item = Step>) -> (i32, usize) {
-        let (mut state, mut rejected, rows) = (State::default(), 0, Space::of_caller(1, 0));
-        let columns = columns.iter().map(|name| Field::new(*name, DataType::Int32, true).into()).collect();
-        let mut table = ByContent::new(0, rows, Index::new(0, columns));
-        for (offset, (before, after)) in (0..).zip(steps) {
-            let record = Record { value: after.clone().map(Into::into), offset, ..Record::default() };
-            let (has_predecessor, is_creation) = (before.is_some(), before.is_none());
-            let event = Event {
-                before,
-                after,
-                has_predecessor,
-                is_creation,
-                may_have_placeholders: true,
-                ..Event::default()
-            };
-            match table.change((&record, &event), None, (true, Retention::None), &mut state).unwrap() {
-                Ok((old, new)) => {
-                    old.into_iter().for_each(|place| state.delete(place));
-                    new.into_iter().for_each(|place| state.put(place, encode(&record)));
-                }
-                Err(_) => rejected += 1,
-            }
-        }
-        let value = |entry: Result<Entry, _>| {
-            let row = decode(0, &entry.unwrap().1).unwrap().value.unwrap();
-            serde_json::from_slice::<std::collections::BTreeMap<String, i32>>(&row).unwrap()["v"]
+    /// The sum of `v` that some events with possible placeholders leave in a table, and the number of absent rows.
+    fn apply(columns: &str, steps: impl IntoIterator<Item = Step>) -> (i32, usize) {
+        let table =
+            sql::published("t", &format!("CREATE TABLE t ({columns}) WITH ('format' = 'debezium-json')"))
+                .unwrap();
+        let (mut state, mut changes, mut absent, parent) = (State::default(), Vec::new(), 0, Parent::new());
+        let (mut rows, schemas) =
+            (ByContent::new(0, Space::of_caller(1, 0), &table, Reading::Changes), Schemas::new(&parent));
+        let mut to = Target {
+            state: &mut state,
+            schemas: &schemas,
+            changes: &mut changes,
+            retention: Retention::None,
         };
-        (state.prefixed(&rows.key(&[])).map(value).sum(), rejected)
+        for (offset, (before, after)) in (0..).zip(steps) {
+            let record =
+                Record { value: after.map(Into::into), offset, is_insert: true, ..Record::default() };
+            let event = Event { before, may_have_placeholders: true, ..Event::default() };
+            absent += usize::from(!rows.apply(&event, record, &mut to).unwrap());
+        }
+        let value = |row: &Record| {
+            let v =
+                serde_json::from_str::<std::collections::BTreeMap<String, i32>>(&row.text()).unwrap()["v"];
+            if row.is_insert { v } else { -v }
+        };
+        (changes.iter().map(value).sum(), absent)
     }
 
     fn row(id: i32, v: i32) -> String {
@@ -316,7 +232,7 @@ mod tests {
     /// The default of `v` is 7.
     #[test]
     fn an_old_row_that_may_have_placeholders_has_to_match_in_all_columns() {
-        for columns in [&["v"][..], &["id", "v"], &["v", "id"]] {
+        for columns in ["v INT", "id INT, v INT", "v INT, id INT"] {
             assert_eq!(apply(columns, [insert(1, 5), delete(1, 7)]), (5, 1));
             assert_eq!(apply(columns, [insert(1, 7), insert(2, 5), delete(1, 7)]), (5, 0));
             assert_eq!(apply(columns, [insert(1, 7), insert(2, 5), delete(2, 7)]), (12, 1));
@@ -331,7 +247,7 @@ mod tests {
     fn undeclared_columns_find_a_row_among_many_equal_ones() {
         let (rows, deletions) =
             ((0..3_000).map(|id| insert(id, 1)), [0, 1_500, 2_999, 3_000].map(|id| delete(id, 1)));
-        assert_eq!(apply(&["v"], rows.chain(deletions)), (2_997, 1));
+        assert_eq!(apply("v INT", rows.chain(deletions)), (2_997, 1));
     }
 
     #[test]

@@ -1,20 +1,19 @@
-//! Rows that their decoded primary key identifies, whatever its spelling or partition.
+//! Rows that their decoded primary key identifies, whatever its spelling or partition. Without one, the bytes of their record
+//! key do.
 //!
 //! A tombstone deletes the row that its record key last wrote. In a topic with several partitions the deletion is kept
 //! for a while, because an older record of the row may still be read from another partition.
 
+use super::by_record::NO_KEY;
 use super::homes::Homes;
 use super::identity::{Id, Identifier, Names, is_opaque, opaque};
-use super::stored::{Write, batch, deletion};
+use super::stored::{DELETION_MILLIS, Retention, Target, Write, batch, deletion};
 use super::versions::Versions;
 use crate::clock;
 use crate::format::{KEY_HEADER, Payload, Schemas};
 use crate::record::{BATCH_RECORDS, CLEANUP_MILLIS, Record};
 use dataflow::{Space, State, Timers};
 use sql::{Error, Reading, Result, Table};
-
-/// How long a deletion is kept after all partitions are read up to it.
-pub(super) const DELETION_MILLIS: i64 = 3_600_000;
 
 const TIE: &str = "another partition has a change of its row with the same timestamp and log position, so their order is unknown: use Debezium 2.6 or later, or the PRIMARY KEY as the record key";
 
@@ -29,24 +28,6 @@ pub(super) struct ByKey {
     deletions: Timers,
     /// `None` if no job keeps the record keys of such a table.
     homes: Option<Homes>,
-}
-
-/// Where writes go.
-pub(super) struct Target<'a> {
-    pub(super) state: &'a mut State,
-    pub(super) schemas: &'a Schemas<'a>,
-    pub(super) changes: &'a mut Vec<Record>,
-    pub(super) retention: Retention,
-}
-
-/// How long deletions are kept.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Retention {
-    /// The topic has one partition.
-    None,
-    /// The query ends.
-    ToEnd,
-    Expiring,
 }
 
 fn marker(record: &Record) -> Record {
@@ -87,6 +68,7 @@ impl ByKey {
             (Some(Err(error)), known) if is_event || known.is_none() => return Ok(Some(error)),
             // A bad value replaces the row of its key, and is rejected when it is decoded.
             (_, Some(id)) => id,
+            (_, None) if !self.identifier.has_primary_key => return Ok(Some(Error::new(NO_KEY))),
             (_, None) => {
                 return Ok(Some(Error::new(
                     "it deletes a row, and has neither a key nor the columns of the PRIMARY KEY",
@@ -107,7 +89,9 @@ impl ByKey {
             .map(|old| self.rows.key(&[&old]))
             .map(|old| load(&old, to.state).map(|versions| (old, versions)))
             .transpose()?;
-        let record = match write.completed(moved.as_ref().map_or(&versions, |(_, old)| old).row()) {
+        let record = match write.completed(
+            moved.as_ref().map_or(&versions, |(_, old)| old).row().and_then(|old| old.value.as_deref()),
+        ) {
             Ok(record) => record,
             Err(rejection) => return Ok(Some(rejection)),
         };
@@ -131,7 +115,7 @@ impl ByKey {
         Ok(None)
     }
 
-    /// Applies a record that state format 1 has passed on with its own record key.
+    /// Applies a record that an earlier state format has passed on with its own record key.
     pub(super) fn adopt(&mut self, write: Write, names: Names, to: &mut Target<'_>) -> Result<()> {
         let homes = self.homes.take();
         let applied = self.apply(write, names, to);
@@ -153,7 +137,8 @@ impl ByKey {
         });
         let (after, place) =
             (versions.row(), |record: &Record| (record.partition, record.offset, record.value.clone()));
-        if self.reading == Reading::Versions {
+        // Without a primary key, an update may change the columns that a temporal join compares.
+        if self.reading == Reading::Versions && self.identifier.has_primary_key {
             // Each row is a version, also one that is superseded already.
             if first.value.is_some() {
                 to.changes.push(before.insert(first).clone());
@@ -201,6 +186,13 @@ impl ByKey {
             }
         }
         Ok(())
+    }
+
+    /// All rows.
+    pub(super) fn rows<'s>(&self, state: &'s State) -> impl Iterator<Item = Result<Record>> + use<'s> {
+        let row =
+            |entry: Result<dataflow::Entry, _>| Result::<_>::Ok(Versions::decode(&entry?.1)?.row().cloned());
+        state.prefixed(&self.rows.key(&[])).filter_map(move |entry| row(entry).transpose())
     }
 
     /// Removes some of the rows, and returns them. There are none only at the end.

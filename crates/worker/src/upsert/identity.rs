@@ -19,7 +19,7 @@ pub(super) type Id = Vec<u8>;
 
 /// What a write names.
 pub(super) struct Names {
-    /// The primary key of its new row. `None` without a row.
+    /// The primary key of its new row. `None` without a row, or without a primary key.
     pub(super) row: Option<Result<Id>>,
     /// That of the row before a change event.
     pub(super) before: Option<Id>,
@@ -29,6 +29,7 @@ pub(super) struct Names {
 pub(super) struct Identifier {
     /// It has the columns of the primary key.
     pub(super) decoder: Decoder,
+    pub(super) has_primary_key: bool,
     has_events: bool,
 }
 
@@ -41,6 +42,7 @@ impl Identifier {
         let schema = Schema::new(table.fields()).project(&table.positions(&table.key))?;
         Ok(Self {
             decoder: Decoder::new(&Arc::new(schema), table, false)?,
+            has_primary_key: !table.key.is_empty(),
             has_events: table.envelope().is_some(),
         })
     }
@@ -54,6 +56,14 @@ impl Identifier {
     }
 
     pub(super) fn names(&self, writes: &[Write], schemas: &Schemas<'_>) -> Vec<Names> {
+        if !self.has_primary_key {
+            let names = |write: &Write| Names {
+                row: None,
+                before: None,
+                record_key: write.record.key.as_deref().map(|key| [&[DECODED], &*bounded(key)].concat()),
+            };
+            return writes.iter().map(names).collect();
+        }
         let of_rows =
             |records: &[Record]| Ok(self.decoder.changes(records, schemas)?.rows.columns().to_vec());
         let rows =

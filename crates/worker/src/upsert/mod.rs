@@ -1,70 +1,73 @@
 //! A table with updates: turns its records into deletions and insertions. The latest records are in the dataflow's state.
 
+mod ambiguity;
 mod by_content;
 mod by_key;
 mod by_record;
 mod content;
-mod gaps;
 mod homes;
 mod identity;
-mod index;
-mod key_layout;
-mod lifetimes;
 mod lost_columns;
+mod migration;
 mod overdue;
-mod owners;
-mod remedies;
+mod point;
 mod repeats;
-mod shared_keys;
 mod snapshots;
 pub(crate) mod stand_in;
 mod stored;
 mod versions;
 
-pub(crate) use by_key::Retention;
 pub(crate) use by_record::ByRecord;
-pub(crate) use remedies::NO_MATCH;
+pub(crate) use migration::Migrated;
+pub(crate) use stored::Retention;
 
-use crate::clock;
-use crate::format::changelog::{Changelog, Event};
+use crate::cluster::{FINALIZE, Offsets};
+use crate::format::changelog::{Changelog, Event, Snapshot};
 use crate::format::{Schemas, VALUE_HEADER};
-use crate::record::{CLEANUP_MILLIS, Record};
+use crate::record::Record;
 use crate::stop::Stop;
+use ambiguity::Ambiguity;
 use arrow::datatypes::Schema;
-use by_key::{ByKey, Target};
+use by_content::ByContent;
+use by_key::ByKey;
 use dataflow::State;
-use gaps::Gaps;
 use jobs::{Warning, WarningKind};
-use key_layout::KeyLayout;
-use lifetimes::Point;
 use lost_columns::LostColumns;
-use overdue::Overdue;
-use snapshots::FirstSnapshots;
-use sql::{Error, Reading, Result, Table};
+use point::Point;
+use repeats::Repeats;
+use snapshots::Snapshots;
+use sql::{Envelope, Error, IGNORE_RECORD_KEY, Reading, Result, Table};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use stored::{Surprise, Write};
-
-/// The subjects of its warnings. Only the last is withdrawn.
-const SNAPSHOTS: &str = "snapshots";
-const KEYS: &str = "keys";
-const UNKNOWN_ROWS: &str = "unknown rows";
+use stored::{Target, Write};
 
 pub(crate) struct Upserts {
+    number: u16,
     pub(crate) by_record: ByRecord,
     /// It takes the place of `by_record`, once that is migrated.
     by_key: Option<ByKey>,
+    /// For change events without a primary key.
+    by_content: Option<ByContent>,
+    record_keys: RecordKeys,
     changelog: Option<Changelog>,
     reading: Reading,
     table: String,
     pub(crate) retention: Retention,
     lost_columns: LostColumns,
-    key_layout: KeyLayout,
-    gaps: Gaps,
-    first_snapshots: FirstSnapshots,
-    pub(crate) overdue: Overdue,
+    snapshots: Snapshots,
+    repeats: Repeats,
     /// By subject.
     pub(crate) findings: BTreeMap<String, Option<Warning>>,
+}
+
+/// What the record keys of change events mean in a table without a primary key.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum RecordKeys {
+    Nothing,
+    /// They identify the rows, because a replication has written them.
+    Identity,
+    /// State format 2 stores rows under them, so an event that they do not suffice for waits for format 3.
+    Places,
 }
 
 /// What some records mean.
@@ -73,11 +76,17 @@ pub(crate) struct Applied {
     pub(crate) changes: Vec<Record>,
     /// The positions of the records that are rejected, and why.
     pub(crate) rejected: Vec<(usize, Error)>,
+    /// The same for the events that need a primary key.
+    pub(crate) ambiguous: Vec<(usize, String)>,
 }
 
-/// Whether state format 2 identifies the rows of a table by their decoded primary key.
-pub(crate) fn has_decoded_keys(table: &Table) -> bool {
-    table.connector.is_topic() && !table.key.is_empty()
+enum Refusal {
+    Rejected(Error),
+    Ambiguous(Ambiguity),
+}
+
+fn is_debezium(table: &Table) -> bool {
+    matches!(table.envelope(), Some(Envelope::Debezium | Envelope::DebeziumAvro))
 }
 
 impl Upserts {
@@ -87,23 +96,29 @@ impl Upserts {
         table: &Table,
         needed: &Schema,
         reading: Reading,
-        has_format_1: bool,
+        has_format_2: bool,
     ) -> Result<Self> {
-        let by_key = (has_decoded_keys(table) && !has_format_1)
-            .then(|| ByKey::new(number, table, reading))
-            .transpose()?;
+        let (by_record, has_events) = (ByRecord::new(number, table, reading), table.envelope().is_some());
+        let has_keys = table.connector.is_topic() && (!table.key.is_empty() || !(has_events || has_format_2));
+        let record_keys = match is_debezium(table) && !table.value.is(IGNORE_RECORD_KEY) {
+            true if !table.is_declared_by_user && table.key_names().is_empty() => RecordKeys::Identity,
+            true if has_format_2 => RecordKeys::Places,
+            _ => RecordKeys::Nothing,
+        };
         Ok(Self {
-            by_record: ByRecord::new(number, table, reading, has_format_1),
-            by_key,
+            number,
+            by_key: has_keys.then(|| ByKey::new(number, table, reading)).transpose()?,
+            by_content: (has_events && !has_keys)
+                .then(|| ByContent::new(number, by_record.space, table, reading)),
+            by_record,
+            record_keys,
             changelog: Changelog::of(table)?,
             reading,
             table: table.name.clone(),
             retention: Retention::Expiring,
             lost_columns: LostColumns::new(table, needed),
-            key_layout: KeyLayout::new(number),
-            gaps: Gaps::new(number),
-            first_snapshots: FirstSnapshots::new(number),
-            overdue: Overdue::new(number),
+            snapshots: Snapshots::new(number),
+            repeats: Repeats::new(number),
             findings: BTreeMap::new(),
         })
     }
@@ -115,114 +130,107 @@ impl Upserts {
         state: &mut State,
     ) -> Result<Applied, Stop> {
         self.by_key.iter().try_for_each(|own| own.identifier.decoder.fetch(records.iter(), schemas))?;
-        let (Applied { mut changes, mut rejected }, mut writes, mut origins) =
-            (Applied::default(), Vec::new(), Vec::new());
+        let (mut applied, mut writes, mut origins) = (Applied::default(), Vec::new(), Vec::new());
         for (at, record) in records.iter().enumerate() {
-            rejected.extend(self.add_writes(record, schemas, &mut writes).err().map(|error| (at, error)));
+            applied
+                .rejected
+                .extend(self.add_writes(record, schemas, &mut writes).err().map(|error| (at, error)));
             origins.resize(writes.len(), at);
         }
         self.findings.extend(self.lost_columns.check(&writes));
-        let of_second_snapshot = self.find_second_snapshot(&writes, state)?;
-        if let Some(by_key) = &mut self.by_key {
-            let (names, mut target) = (
-                by_key.identifier.names(&writes, schemas),
-                Target { state, schemas, changes: &mut changes, retention: self.retention },
-            );
-            for ((write, names), at) in writes.into_iter().zip(names).zip(origins) {
-                rejected.extend(by_key.apply(write, names, &mut target)?.map(|error| (at, error)));
-            }
-        } else {
-            let uses_key = self.changelog.as_ref().is_none_or(Changelog::has_row_keys);
-            let is_checked = uses_key && self.by_record.may_share_keys;
-            let are_whole = if is_checked { self.gaps.note(records, state)? } else { Vec::new() };
-            for ((write, at), is_second) in writes.into_iter().zip(origins).zip(of_second_snapshot) {
-                if is_second && self.is_strict(&write) {
-                    rejected.push((at, Error::new(remedies::SECOND_SNAPSHOT)));
-                    continue;
+        let mut names = self
+            .by_key
+            .iter()
+            .flat_map(|own| own.identifier.names(&writes, schemas))
+            .collect::<Vec<_>>()
+            .into_iter();
+        let mut to = Target { state, schemas, changes: &mut applied.changes, retention: self.retention };
+        for (write, at) in writes.into_iter().zip(origins) {
+            let is_second = self.note_snapshot(&write, to.state)?;
+            let refusal = match self.by_key.as_mut().zip(names.next()) {
+                Some((by_key, names)) => by_key.apply(write, names, &mut to)?.map(Refusal::Rejected),
+                None => self.apply_without_key(write, is_second, &mut to)?,
+            };
+            match refusal {
+                Some(Refusal::Rejected(error)) => applied.rejected.push((at, error)),
+                Some(Refusal::Ambiguous(why)) => {
+                    applied.ambiguous.push((at, why.explain(&self.table, &records[at], schemas)))
                 }
-                self.by_record.has_all_events = are_whole.get(at) == Some(&true);
-                if is_checked && write.event.is_some() && self.key_layout.differs(&records[at], state)? {
-                    rejected.push((at, Error::new(remedies::OTHER_LAYOUT)));
-                    continue;
-                }
-                let (is_insertion, count) =
-                    (write.event.as_ref().is_some_and(|event| event.is_creation), changes.len());
-                rejected.extend(
-                    self.by_record
-                        .apply(write, (uses_key, self.retention), schemas, state, &mut changes)?
-                        .map(|error| (at, error)),
-                );
-                if let Some(pending) = self.by_record.take_awaited() {
-                    self.overdue.add(&pending, &records[at], clock::now_millis(), state);
-                }
-                if is_insertion
-                    && matches!(&changes[count..], [old, new] if !self.by_record.may_share_keys && old.value != new.value)
-                {
-                    self.warn(KEYS, "an insertion has replaced another row with the same record key");
-                }
-            }
-            self.report_surprise(state);
-        }
-        rejected.dedup_by_key(|(at, _)| *at);
-        Ok(Applied { changes, rejected })
-    }
-
-    fn report_surprise(&mut self, state: &State) {
-        match self.by_record.surprise.take() {
-                Some(Surprise::SharedKey) => {
-                    self.warn(KEYS, "an insertion has the record key of another row, and both are kept")
-                }
-                Some(Surprise::TrustedKey) => {
-                    self.warn(KEYS, "an update has no `before`, so its record key is taken for the primary key")
-                }
-                Some(Surprise::UnknownRow) => self.warn(
-                    UNKNOWN_ROWS,
-                    "an event changes a row whose insertion has not been read: that is missing, has other values, or is in another partition",
-                ),
                 None => {}
             }
-        if self.by_record.has_settled(state) {
-            self.findings.insert(format!("{} {UNKNOWN_ROWS}", self.table), None);
         }
+        applied.rejected.dedup_by_key(|(at, _)| *at);
+        Ok(applied)
     }
 
-    /// For each write, whether it is of a second snapshot.
-    fn find_second_snapshot(&mut self, writes: &[Write], state: &mut State) -> Result<Vec<bool>> {
-        let found = writes
-            .iter()
-            .map(|write| self.first_snapshots.differs(write.event.as_ref(), Point::of(&write.record), state));
-        let found = found.collect::<Result<Vec<_>>>()?;
-        if found.contains(&true) {
-            self.advise(
-                SNAPSHOTS,
-                "a second snapshot does not report the rows that were deleted before it, so they stay",
-                "If the connector has missed deletions, capture the table into a new topic, and read that",
-            );
+    fn apply_without_key(
+        &mut self,
+        mut write: Write,
+        is_second: bool,
+        to: &mut Target<'_>,
+    ) -> Result<Option<Refusal>, Stop> {
+        let has_key = write.record.key.as_ref().is_some_and(|key| !key.is_empty());
+        let Some(by_content) =
+            self.by_content.as_mut().filter(|_| !has_key || self.record_keys != RecordKeys::Identity)
+        else {
+            return Ok(self.by_record.apply(write, to)?.map(Refusal::Rejected));
+        };
+        // A tombstone only repeats the deletion before it.
+        let Some(event) = write.event.take() else { return Ok(None) };
+        if event.has_predecessor && event.before.is_none() {
+            return Ok(Some(Refusal::Ambiguous(Ambiguity::NoBefore)));
+        } else if is_second || event.snapshot == Some(Snapshot::Incremental) {
+            return Ok(Some(Refusal::Ambiguous(Ambiguity::SecondSnapshot)));
+        } else if self.repeats.has(&event, to.state)? {
+            return Ok(Some(Refusal::Ambiguous(Ambiguity::Repeated)));
         }
-        Ok(found)
+        let new = match stored::completed(write.record, event.before.as_deref().map(str::as_bytes)) {
+            Ok(new) => new,
+            Err(rejection) => return Ok(Some(Refusal::Rejected(rejection))),
+        };
+        if has_key && self.record_keys == RecordKeys::Places {
+            let is_plain = match (&event.before, self.by_record.row_of(&new, to.state)?) {
+                (Some(before), Some(stored)) => by_content.matches(&event, before, &stored),
+                (None, None) => !self.by_record.is_shared(&new, to.state),
+                (Some(_), None) | (None, Some(_)) => false,
+            };
+            if !is_plain {
+                return Err(Stop::Retry(format!(
+                    "an event of `{}` does not fit the row of its record key, for which the job needs ottla.version {}: {FINALIZE}",
+                    self.table,
+                    jobs::REVISION_LEVEL
+                )));
+            }
+            self.by_record.apply(Write { record: new, event: None }, to)?;
+        } else if !by_content.apply(&event, new, to)? {
+            return Ok(Some(Refusal::Ambiguous(Ambiguity::AbsentRow)));
+        }
+        Ok(self.repeats.note(&event, to.state).map(|()| None)?)
     }
 
-    /// Whether a table without a primary key rejects a write if it is ambiguous.
-    fn is_strict(&self, write: &Write) -> bool {
-        self.changelog.as_ref().is_some_and(Changelog::has_row_keys) && self.by_record.is_strict(write)
-    }
-
-    fn warn(&mut self, subject: &str, what: &str) {
-        self.advise(subject, what, "If some columns identify its rows, declare a PRIMARY KEY");
-    }
-
-    fn advise(&mut self, subject: &str, what: &str, remedy: &str) {
-        let (cause, remedy) = (format!("in `{}`, {what}", self.table), remedy.to_owned());
-        self.findings.insert(
-            format!("{} {subject}", self.table),
-            Some(Warning { kind: WarningKind::DroppedFields, cause, remedy }),
-        );
+    /// Returns whether a write is of a second snapshot.
+    fn note_snapshot(&mut self, Write { record, event }: &Write, state: &mut State) -> Result<bool> {
+        let is_second = event
+            .as_ref()
+            .map_or(Ok(false), |event| self.snapshots.shows_second(event, Point::of(record), state))?;
+        if is_second {
+            let table = &self.table;
+            let warning = Warning {
+                kind: WarningKind::DroppedFields,
+                cause: format!(
+                    "in `{table}`, a second snapshot does not report the rows that were deleted before it, so they stay"
+                ),
+                remedy:
+                    "If the connector has missed deletions, capture the table into a new topic, and read that"
+                        .to_owned(),
+            };
+            self.findings.insert(format!("{table} snapshots"), Some(warning));
+        }
+        Ok(is_second)
     }
 
     fn add_writes(&self, record: &Record, schemas: &Schemas<'_>, writes: &mut Vec<Write>) -> Result<()> {
         let mut own = Record { fills_key: self.by_key.is_some(), ..record.clone() };
-        // Some clients spread empty keys over the partitions, as they do missing ones.
-        own.key.take_if(|key| key.is_empty() && self.by_record.may_share_keys);
         let Some(changelog) = self.changelog.as_ref().filter(|_| record.value.is_some()) else {
             let names_row =
                 self.changelog.as_ref().is_none_or(|format| format.has_row_keys() && own.key.is_some());
@@ -259,60 +267,32 @@ impl Upserts {
         )
     }
 
-    /// Moves some rows from state format 1 to their primary keys, and returns the corrections. `None` if all are moved.
-    pub(crate) fn migrate(
-        &mut self,
-        from: &mut Vec<u8>,
-        schemas: &Schemas<'_>,
-        state: &mut State,
-    ) -> Result<Option<Migrated>, Stop> {
-        let Some(by_key) = &mut self.by_key else { return Ok(None) };
-        let (places, records): (Vec<_>, Vec<_>) =
-            self.by_record.latest_from(from, state)?.into_iter().unzip();
-        let Some(last) = places.last() else { return Ok(None) };
-        from.clone_from(last);
-        places.into_iter().for_each(|place| state.delete(place));
-        by_key.identifier.decoder.fetch(records.iter(), schemas)?;
-        let writes = |fills_key| {
-            Vec::from_iter(
-                records
-                    .iter()
-                    .map(|record| Write { record: Record { fills_key, ..record.clone() }, event: None }),
-            )
-        };
-        let [before, names] =
-            [false, true].map(|fills_key| by_key.identifier.names(&writes(fills_key), schemas));
-        let mut migrated = Migrated::default();
-        for (((write, names), before), old) in writes(true).into_iter().zip(names).zip(before).zip(&records) {
-            let (is_unchanged, mut changes) = (before.row == names.row, Vec::new());
-            migrated.is_doubtful |= !is_unchanged || by_key.identifier.has_other_key(old, &names, schemas);
-            by_key.adopt(
-                write,
-                names,
-                &mut Target { state, schemas, changes: &mut changes, retention: Retention::Expiring },
-            )?;
-            // The dataflow has the row already, unless it has lost to another, or gains its key.
-            if changes.pop_if(|new| new.is_insert && is_unchanged).is_none() {
-                changes.insert(0, Record { is_insert: false, ..old.clone() });
-            }
-            migrated.is_doubtful |= !changes.is_empty();
-            let correction = |record: Record| Record {
-                deleted: (!record.is_insert).then_some((CLEANUP_MILLIS, 0)),
-                ..record
-            };
-            migrated
-                .corrections
-                .extend(changes.into_iter().filter(|_| self.reading == Reading::Changes).map(correction));
-        }
-        Ok(Some(migrated))
-    }
-
     /// All partitions are read up to this wall-clock time.
     pub(crate) fn expire(&mut self, complete_ms: i64, state: &mut State) -> Result<()> {
         match &mut self.by_key {
             Some(by_key) => by_key.expire(complete_ms, state),
-            None => self.by_record.expire(complete_ms, state),
+            None => self.repeats.expire(complete_ms, state),
         }
+    }
+
+    /// See [`Overdue::settled`](overdue::Overdue::settled).
+    pub(crate) fn settled(&mut self, complete_ms: i64, positions: &Offsets, ends: Offsets) -> Option<i64> {
+        self.by_content.as_mut()?.overdue.settled(complete_ms, positions, ends)
+    }
+
+    /// Some of the events whose old row has not come by a wall-clock time, each with its cause. `None` if all are checked.
+    pub(crate) fn take_overdue(
+        &mut self,
+        time: i64,
+        schemas: &Schemas<'_>,
+        state: &mut State,
+    ) -> Result<Option<Vec<(Record, String)>>> {
+        let overdue = self.by_content.as_mut().map_or(Ok(None), |own| own.overdue.take(time, state))?;
+        let explained = |record| {
+            let cause = Ambiguity::AbsentRow.explain(&self.table, &record, schemas);
+            (record, cause)
+        };
+        Ok(overdue.map(|all| all.into_iter().map(explained).collect()))
     }
 
     /// Removes some of the latest records, and returns them.
@@ -322,12 +302,4 @@ impl Upserts {
             None => self.by_record.take_latest(state),
         }
     }
-}
-
-/// A step of a migration.
-#[derive(Default)]
-pub(crate) struct Migrated {
-    pub(crate) corrections: Vec<Record>,
-    /// Whether record keys and primary keys have disagreed, so that format 1 may have lost rows or missed deletions.
-    pub(crate) is_doubtful: bool,
 }

@@ -1,6 +1,4 @@
-//! The change events whose old row waits for its insertion in another partition. Each is rejected if that does not come (G34).
-//!
-//! The pending retraction stays, so an insertion that comes even later is still cancelled.
+//! The change events whose old row waits for its insertion in another partition. Each is ambiguous if that does not come (G34).
 
 use super::stored::{decode, encode};
 use crate::cluster::Offsets;

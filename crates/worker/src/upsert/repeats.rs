@@ -1,9 +1,9 @@
 //! Notices that an event of a table without a primary key is delivered twice, as after a crash of its connector (G36).
 //!
 //! Such a table can have equal rows, so only the position in the database's log tells a repeated event from a new one. Events are
-//! remembered by their *subject*: their record key, or without one their row. They are kept while that has rows, and an hour longer.
+//! remembered by their *subject*, which is the text of their row. They are kept while the table has that, and an hour longer.
 
-use super::by_key::DELETION_MILLIS;
+use super::stored::DELETION_MILLIS;
 use crate::clock;
 use crate::format::changelog::Event;
 use crate::format::position::Position;
@@ -25,19 +25,19 @@ impl Repeats {
         Self { rows: Space::of_caller(number + 1, 14), timers: Timers::new(Space::of_caller(number + 1, 15)) }
     }
 
-    /// Whether an event with a record key, or none, has been noted.
-    pub(super) fn has(&self, event: &Event, record_key: Option<&[u8]>, state: &State) -> Result<bool> {
-        let Some(key) = self.key(event, record_key).filter(|_| !base::planted!(G36)) else {
+    /// Whether an event has been noted.
+    pub(super) fn has(&self, event: &Event, state: &State) -> Result<bool> {
+        let Some(key) = self.key(event).filter(|_| !base::planted!(G36)) else {
             return Ok(false);
         };
         Ok(state.get(&key)?.is_some())
     }
 
     /// Notes an event that is applied.
-    pub(super) fn note(&mut self, event: &Event, record_key: Option<&[u8]>, state: &mut State) -> Result<()> {
-        let Some(key) = self.key(event, record_key) else { return Ok(()) };
+    pub(super) fn note(&mut self, event: &Event, state: &mut State) -> Result<()> {
+        let Some(key) = self.key(event) else { return Ok(()) };
         state.set(key, vec![1], false);
-        for (subject, change) in subjects(event, record_key).into_iter().zip([1, -1]) {
+        for (subject, change) in subjects(event).into_iter().zip([1, -1]) {
             let Some(key) = subject.map(|subject| self.rows.key(&[&digest(subject)])) else { continue };
             let (known, now, mut value) = (load(&key, state)?, clock::now_millis(), Vec::new());
             let count = known.map_or(0, |(count, _)| count) + change;
@@ -70,22 +70,19 @@ impl Repeats {
     }
 
     /// `None` if it has no position or no subject.
-    fn key(&self, event: &Event, record_key: Option<&[u8]>) -> Option<Vec<u8>> {
+    fn key(&self, event: &Event) -> Option<Vec<u8>> {
         let Position { table, identity, .. } = event.position.as_ref()?;
         let [before, after] = [&event.before, &event.after].map(|row| row.as_deref().unwrap_or("-"));
-        let subject = subjects(event, record_key).into_iter().flatten().next()?;
+        let subject = subjects(event).into_iter().flatten().next()?;
         Some(
             self.rows.key(&[&digest(subject), &digest([table, identity, before, after].concat().as_bytes())]),
         )
     }
 }
 
-/// The subject that gains a row, and the one that loses one. An update of a record key has neither.
-fn subjects<'a>(event: &'a Event, record_key: Option<&'a [u8]>) -> [Option<&'a [u8]>; 2] {
-    match record_key {
-        Some(key) => [event.is_creation.then_some(key), event.after.is_none().then_some(key)],
-        None => [&event.after, &event.before].map(|row| row.as_deref().map(str::as_bytes)),
-    }
+/// The subject that gains a row, and the one that loses one.
+fn subjects(event: &Event) -> [Option<&[u8]>; 2] {
+    [&event.after, &event.before].map(|row| row.as_deref().map(str::as_bytes))
 }
 
 /// The number of rows of a subject, and when it last changed.
@@ -118,18 +115,18 @@ mod tests {
             event(4, "b", "c"),
         ];
         for event in &events {
-            assert!(!repeats.has(event, None, &state).unwrap());
-            repeats.note(event, None, &mut state).unwrap();
+            assert!(!repeats.has(event, &state).unwrap());
+            repeats.note(event, &mut state).unwrap();
         }
         let mut known_after = |millis| {
             repeats.expire(clock::now_millis() + millis, &mut state).unwrap();
-            events.each_ref().map(|event| repeats.has(event, None, &state).unwrap())
+            events.each_ref().map(|event| repeats.has(event, &state).unwrap())
         };
         assert_eq!(known_after(0), [true; 5]);
         assert_eq!(known_after(2 * DELETION_MILLIS), [true, true, true, false, true]);
         [event(5, "a", "-"), event(6, "c", "-")]
             .iter()
-            .for_each(|event| repeats.note(event, None, &mut state).unwrap());
+            .for_each(|event| repeats.note(event, &mut state).unwrap());
         repeats.expire(clock::now_millis() + 2 * DELETION_MILLIS, &mut state).unwrap();
         assert_eq!(state.prefixed(&[]).count(), 0);
     }

@@ -1,94 +1,62 @@
 //! Notices a second snapshot in a topic. It repeats rows, and without a key nothing tells which (G38). It does not report deleted rows either.
 
-use super::lifetimes::Point;
+use super::point::Point;
 use crate::format::changelog::{Event, Snapshot};
 use dataflow::encoding::{Reader, digest};
 use dataflow::{Space, State};
 use sql::Result;
 
-/// Places in the state.
-pub(super) struct Snapshots {
-    first_change: Vec<u8>,
-    last_read: Vec<u8>,
-    /// The prefix of the digests of all rows of snapshots.
-    rows: Vec<u8>,
-}
+/// What follows the key of a source table, which has the log position of its first snapshot.
+const FIRST_CHANGE: u8 = 0;
+const LAST_READ: u8 = 1;
+
+pub(super) struct Snapshots(Space);
 
 impl Snapshots {
     /// Those of the source with a number.
-    pub(super) fn new(number: u16) -> Self {
-        Self::at(|name| Space::of_caller(number + 1, 11).key(&[&[name]]))
-    }
-
-    fn at(place: impl Fn(u8) -> Vec<u8>) -> Self {
-        let [first_change, last_read, rows] = [0, 1, 2].map(place);
-        Self { first_change, last_read, rows }
-    }
-
-    /// Notes a row of a snapshot, and returns whether it has been in one before. The row may have been deleted since.
-    pub(super) fn repeats(&self, row: &[u8], state: &mut State) -> Result<bool> {
-        let key = [&self.rows[..], &digest(row)].concat();
-        let is_known = state.get(&key)?.is_some();
-        state.set(key, vec![1], is_known);
-        Ok(is_known)
-    }
-
-    /// Notes an event, and returns whether it shows a snapshot after a change. A change shows that at most once.
-    pub(super) fn shows_second(&self, event: &Event, at: Point, state: &mut State) -> Result<bool> {
-        let load = |key| state.get(key)?.map(|stored| Point::decode(&mut Reader(&stored))).transpose();
-        let (change, read) = (load(&self.first_change)?, load(&self.last_read)?);
-        let is_second = |change: Option<Point>, read: Option<Point>| {
-            change.zip(read).is_some_and(|(change, read)| !read.may_precede(change))
-        };
-        let (place, is_news, shows) = match event.snapshot {
-            Some(Snapshot::Incremental) => return Ok(true),
-            Some(Snapshot::Whole) => (
-                &self.last_read,
-                read.is_none_or(|read| read.timestamp < at.timestamp),
-                is_second(change, Some(at)),
-            ),
-            None => (
-                &self.first_change,
-                change.is_none_or(|change| at.timestamp < change.timestamp),
-                is_second(Some(at), read) && !is_second(change, read),
-            ),
-        };
-        if is_news || shows {
-            let mut value = Vec::new();
-            at.encode(&mut value);
-            state.put(place.clone(), value);
-        }
-        Ok(shows && !base::planted!(G38))
-    }
-}
-
-/// By source table, the log position of its first snapshot, and its own [`Snapshots`].
-pub(super) struct FirstSnapshots(Space);
-
-impl FirstSnapshots {
-    /// Those of the source with a number.
-    pub(super) fn new(number: u16) -> Self {
+    pub(super) const fn new(number: u16) -> Self {
         Self(Space::of_caller(number + 1, 17))
     }
 
     /// Notes an event, and returns whether it shows a second whole snapshot: one at another position, or one after a change.
-    pub(super) fn differs(&self, event: Option<&Event>, at: Point, state: &mut State) -> Result<bool> {
-        let Some(event @ Event { snapshot: None | Some(Snapshot::Whole), position: Some(position), .. }) =
-            event
-        else {
+    pub(super) fn shows_second(&self, event: &Event, at: Point, state: &mut State) -> Result<bool> {
+        if event.snapshot == Some(Snapshot::Incremental) || base::planted!(G38) {
             return Ok(false);
-        };
-        let key = self.0.key(&[&digest(position.table.as_bytes())]);
-        let shows = Snapshots::at(|name| [&key[..], &[name]].concat()).shows_second(event, at, state)?;
-        if shows || event.snapshot.is_none() {
-            return Ok(shows);
         }
+        let table = event.position.as_ref().map_or("", |position| &position.table);
+        let key = self.0.key(&[&digest(table.as_bytes())]);
+        let follows = follows_change(&key, event.snapshot.is_some(), at, state)?;
+        let Some(position) = event.position.as_ref().filter(|_| event.snapshot.is_some() && !follows) else {
+            return Ok(follows);
+        };
         let Some(first) = state.get(&key)? else {
             state.set(key, position.order.clone(), false);
             return Ok(false);
         };
-        Ok(first != position.order && !base::planted!(G38))
+        Ok(first != position.order)
     }
+}
+
+/// Notes a row of a snapshot or a change, and returns whether the former follows the latter. A change shows that at most once.
+fn follows_change(table: &[u8], is_read: bool, at: Point, state: &mut State) -> Result<bool> {
+    let [first_change, last_read] = [FIRST_CHANGE, LAST_READ].map(|name| [table, &[name]].concat());
+    let load = |key| state.get(key)?.map(|stored| Point::decode(&mut Reader(&stored))).transpose();
+    let (change, read) = (load(&first_change)?, load(&last_read)?);
+    let is_second = |change: Option<Point>, read: Option<Point>| {
+        change.zip(read).is_some_and(|(change, read)| !read.may_precede(change))
+    };
+    let (place, is_news, shows) = if is_read {
+        (last_read, read.is_none_or(|read| read.timestamp < at.timestamp), is_second(change, Some(at)))
+    } else {
+        let is_news = change.is_none_or(|change| at.timestamp < change.timestamp);
+        (first_change, is_news, is_second(Some(at), read) && !is_second(change, read))
+    };
+    if is_news || shows {
+        let mut value = Vec::new();
+        at.encode(&mut value);
+        state.put(place, value);
+    }
+    Ok(shows)
 }
 
 #[cfg(test)]
@@ -112,7 +80,7 @@ mod tests {
 
     #[test]
     fn a_table_has_one_position_for_its_snapshot() {
-        let (first, mut state) = (FirstSnapshots::new(0), State::default());
+        let (first, mut state) = (Snapshots::new(0), State::default());
         let differs = [("a", 1), ("b", 2), ("a", 1), ("a", 2)].map(|(table, order)| {
             let position = crate::format::position::Position {
                 table: table.to_owned(),
@@ -121,7 +89,7 @@ mod tests {
             };
             let event =
                 Event { snapshot: Some(Snapshot::Whole), position: Some(position), ..Event::default() };
-            first.differs(Some(&event), Point { timestamp: 0, partition: 0, offset: 0 }, &mut state).unwrap()
+            first.shows_second(&event, Point { timestamp: 0, partition: 0, offset: 0 }, &mut state).unwrap()
         });
         assert_eq!(differs, [false, false, false, true]);
     }

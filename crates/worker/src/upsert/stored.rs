@@ -1,11 +1,15 @@
 //! Records in the state, and what replacing one means for the dataflow.
 
+use crate::format::Schemas;
 use crate::record::{BATCH_BYTES, BATCH_RECORDS, Record};
 use bytes::Bytes;
 use client::Header;
 use dataflow::encoding::{Reader, put_bytes, put_int};
 use dataflow::{Entry, Space, State};
 use sql::{Reading, Result};
+
+/// How long a deletion is kept after all partitions are read up to it.
+pub(super) const DELETION_MILLIS: i64 = 3_600_000;
 
 pub(super) fn encode(Record { key, value, headers, offset, timestamp, line, .. }: &Record) -> Vec<u8> {
     let mut out = Vec::with_capacity(value.as_ref().map_or(0, Bytes::len) + 64);
@@ -61,20 +65,6 @@ pub(super) fn deletion(old: Record, by: &Record, reading: Reading) -> Record {
     }
 }
 
-/// A change event that suggests a primary key.
-#[derive(Clone, Copy)]
-pub(super) enum Surprise {
-    /// It inserts a second row with its record key.
-    SharedKey,
-    /// It has no old row, so its record key is taken for the primary key.
-    TrustedKey,
-    /// It changes a row that is not stored.
-    UnknownRow,
-}
-
-/// The keys in the state that a record replaces and writes.
-pub(super) type Change = (Option<Vec<u8>>, Option<Vec<u8>>);
-
 /// What a record, or one change event in it, writes.
 pub(super) struct Write {
     /// Its value is the new row, or none.
@@ -84,11 +74,31 @@ pub(super) struct Write {
 
 impl Write {
     /// Fills in the values that a change event has left out.
-    pub(super) fn completed(self, old: Option<&Record>) -> Result<Record> {
-        let Some(row) = self.record.value.as_deref().filter(|_| self.event.is_some()) else {
-            return Ok(self.record);
-        };
-        let whole = crate::format::with_unchanged(row, old.and_then(|old| old.value.as_deref()))?;
-        Ok(Record { value: whole.map(Bytes::from).or(self.record.value), ..self.record })
+    pub(super) fn completed(self, old: Option<&[u8]>) -> Result<Record> {
+        if self.event.is_some() { completed(self.record, old) } else { Ok(self.record) }
     }
+}
+
+/// The new row of a change event, with the unchanged values of the old one.
+pub(super) fn completed(record: Record, old: Option<&[u8]>) -> Result<Record> {
+    let whole = record.value.as_deref().map_or(Ok(None), |row| crate::format::with_unchanged(row, old))?;
+    Ok(Record { value: whole.map(Bytes::from).or(record.value), ..record })
+}
+
+/// Where writes go.
+pub(super) struct Target<'a> {
+    pub(super) state: &'a mut State,
+    pub(super) schemas: &'a Schemas<'a>,
+    pub(super) changes: &'a mut Vec<Record>,
+    pub(super) retention: Retention,
+}
+
+/// How long deletions are kept.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Retention {
+    /// The topic has one partition.
+    None,
+    /// The query ends.
+    ToEnd,
+    Expiring,
 }

@@ -80,6 +80,6 @@ FROM times;
 
 -- A UTC offset is parsed and ignored.
 SELECT id, TO_TIMESTAMP(DATE_FORMAT(t3, 'yyyy-MM-dd''T''HH:mm:ss.SSS') || 'Z', 'yyyy-MM-dd''T''HH:mm:ss.SSSX') AS utc,
-  TO_TIMESTAMP(DATE_FORMAT(t3, 'yyyy-MM-dd''T''HH:mm:ss') || '+02:00', 'yyyy-MM-dd''T''HH:mm:ssXXX') AS iso,
+  TO_TIMESTAMP(DATE_FORMAT(t3, 'yyyy-MM-dd''T''HH:mm:ss') || '+02:00', 'yyyy-MM-dd''T''HH:mm:ss''+02:00''') AS iso,
   TO_TIMESTAMP(DATE_FORMAT(t3, 'dd/MMM/yyyy:HH:mm:ss') || ' -0700', 'dd/MMM/yyyy:HH:mm:ss Z') AS nginx
 FROM times;

@@ -83,7 +83,8 @@ mod tests {
     fn a_change_affects_its_crate_and_all_dependents() {
         let packages = packages().unwrap();
         let crates = |names: &[&str]| names.iter().map(|name| root().join("crates").join(name)).collect();
-        let kernels = (crates(&["kernels"]), crates(&["kernels", "sql", "worker"]));
+        let kernels =
+            (crates(&["kernels"]), crates(&["kernels", "postgres", "sql", "worker", "worker-base"]));
         assert_eq!(select(&packages, &["crates/kernels/src/removed.rs", "README.md"]), kernels);
         assert_eq!(select(&packages, &["crates/wire/proof/main.rs"]).1, crates(&["wire/proof"]));
         assert_eq!(select(&packages, &["Cargo.lock"]).1.len(), packages.len());

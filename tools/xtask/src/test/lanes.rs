@@ -146,7 +146,7 @@ pub(super) const LANES: &[Lane] = &[
     Lane {
         name: "sql",
         what: "queries, jobs and connectors on real nodes and PostgreSQL",
-        needs: "procps python postgres pgbouncer",
+        needs: "procps python openssl postgres pgbouncer",
         minutes: 7,
         stage: Some(Stage::Worker),
         queue: Queue::Waiting,

@@ -216,7 +216,7 @@ mod tests {
         assert_eq!(names("--long --minutes 5").len(), SLICES.len());
         assert_eq!(
             names("--long --lane sql"),
-            ["sql", "sql-flink", "sql-moves", "sql-releases", "sql-postgres", "sql-replication"]
+            ["sql", "sql-flink", "sql-moves", "sql-releases", "sql-postgres", "sql-lives", "sql-replication"]
         );
         assert_eq!(names("--soak 3 --lane soak"), ["soak"]);
         for wrong in ["--soak", "--lane none", "--minutes 5", "--long --minutes 0"] {

@@ -304,6 +304,18 @@ pub(super) const SLICES: &[Slice] = &[
     },
     Slice {
         lane: Lane {
+            name: "sql-lives",
+            what: "the tables of jobs against DuckDB, after schema changes, replacements, redrives and kills",
+            needs: "python",
+            minutes: 8,
+            stage: Some(Stage::Worker),
+            queue: Queue::Long,
+            run: sql::live_long,
+        },
+        rounds: 1,
+    },
+    Slice {
+        lane: Lane {
             name: "sql-replication",
             what: "replications against native subscriptions; connectors with TLS, PgBouncer and failovers",
             needs: "procps python openssl postgres postgres-18 pgbouncer locales",

@@ -7,7 +7,8 @@ use crate::shell::{root, run};
 pub(super) fn lane() -> Result<(), String> {
     unit::with_worker()?;
     with_postgres("cli")?;
-    python(&["unittest", "test_replication", "test_cutover"])?;
+    python(&["unittest", "test_replication", "test_cutover", "test_access"])?;
+    python(&["lives"])?;
     python(&["differential", "--rounds=3"])
 }
 
@@ -42,11 +43,18 @@ pub(super) fn move_to_flink() -> Result<(), String> {
     TestBinary::named("cli")?.run(&[&jars], &["--ignored", "with_worker::moves"])
 }
 
-/// Builds the worker of the last release with state format 1 from the history, and lets jobs fail over to it and back.
+/// Builds the workers of the last releases with state formats 1 and 2 from the history, and lets their jobs continue.
 pub(super) fn fail_over_between_releases() -> Result<(), String> {
-    let worker =
-        format!("EARLIER_WORKER={}", super::releases::build_release("36dcbf19", "worker", "ottla-sql")?);
-    TestBinary::named("cli")?.run(&[&worker], &["--ignored", "with_worker::releases"])
+    let worker = |commit| super::releases::build_release(commit, "worker", "ottla-sql");
+    let workers =
+        [format!("WORKER_0_1_0={}", worker("36dcbf19")?), format!("WORKER_0_2_0={}", worker("d4fe6076")?)];
+    TestBinary::named("cli")?
+        .run(&workers.each_ref().map(String::as_str), &["--ignored", "with_worker::releases"])
+}
+
+/// Compares the tables of jobs with DuckDB, after more and longer random lives than the lane has.
+pub(super) fn live_long() -> Result<(), String> {
+    python(&["lives", "--seeds=12", "--steps=25"])
 }
 
 /// Runs a module with the tests of `tests/interop/postgres` in its path.
@@ -55,7 +63,7 @@ fn python(arguments: &[&str]) -> Result<(), String> {
     let environment = [
         "OTTLA=target/debug/ottla",
         "POSTGRES_18=target/tools/postgres-18/aside/bin",
-        "PYTHONPATH=tests/interop/postgres:tests/interop/uses",
+        "PYTHONPATH=tests/interop/postgres:tests/interop/uses:tests/interop/tables",
     ];
     run("env", &[&environment[..], &[&python.to_string_lossy(), "-B", "-m"], arguments].concat())
 }

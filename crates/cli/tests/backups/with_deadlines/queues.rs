@@ -87,7 +87,10 @@ fn without_any_setting_a_rejected_record_is_kept_reported_and_redriven() {
     drains(&node, 0..0);
     assert_eq!(node.ok("consume __dlq.t -e -f %k=%v"), "4=value");
     eventually(|| node.run("doctor", "").1, |said| said.contains("`ottla redrive t --group g`"));
-    node.ok("redrive t --group g");
+    node.ok("consume t -G audit -e");
+    node.says("redrive t --group g", 1, "audit would get the records of t a second time");
+    assert_eq!(node.extent("t"), Some(0..10));
+    node.ok("redrive t --group g --all-readers");
     drains(&node, 4..5);
 }
 

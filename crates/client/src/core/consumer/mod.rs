@@ -114,6 +114,8 @@ pub struct Fetched {
     pub high_watermark: EndOffset,
     /// How long ago its response arrived.
     pub age: Span,
+    /// The end of the last offsets that the position has passed because compaction has removed their records.
+    pub gap_end: Option<EndOffset>,
 }
 
 /// How far the reader of a partition is.
@@ -149,6 +151,8 @@ struct Partition {
     end: Option<EndOffset>,
     /// The high watermark in that answer, and when it was last confirmed.
     confirmed: Option<(EndOffset, Instant)>,
+    /// See [`Fetched::gap_end`].
+    gap_end: Option<EndOffset>,
     /// That the end was reached has been told.
     told_end: bool,
     /// Told errors, so that a repetition is not told again.
@@ -266,7 +270,7 @@ impl Consumer {
     pub fn fetched(&self, now: Now, partition: &TopicPartition) -> Option<Fetched> {
         let state = self.partitions.get(partition).filter(|state| state.failures == 0)?;
         let (high_watermark, at) = state.confirmed?;
-        Some(Fetched { end: state.end?, high_watermark, age: now.mono.since(at) })
+        Some(Fetched { end: state.end?, high_watermark, age: now.mono.since(at), gap_end: state.gap_end })
     }
 
     /// Hands out at most `max` records, partition by partition, and fetches more.
@@ -301,7 +305,9 @@ impl Consumer {
         let Some(mut unread) = state.unread.take() else { return };
         let before = records.len();
         while records.len() < max {
-            match unread.next(partition) {
+            let next = unread.next(partition);
+            state.gap_end = unread.gap_end.or(state.gap_end);
+            match next {
                 Ok(Some(record)) => {
                     state.last_epoch = record.leader_epoch;
                     records.push(record);
@@ -420,6 +426,7 @@ impl Partition {
             check: wire::record::FetchCheck::default(),
             end: None,
             confirmed: None,
+            gap_end: None,
             told_end: false,
             told: None,
             generation,

@@ -39,6 +39,8 @@ pub struct ConsumerRecord {
 pub(super) struct Unread {
     bytes: Bytes,
     position: EndOffset,
+    /// The end of the last offsets that the log no longer has.
+    pub(super) gap_end: Option<EndOffset>,
     /// Transactions of the answer that were aborted: producer and first offset, ascending by offset.
     aborted: VecDeque<(i64, i64)>,
     /// Producers whose records are being skipped.
@@ -75,7 +77,15 @@ impl Unread {
             check_crcs: settings.check_crcs,
             decompressed_bytes_max: settings.decompressed_bytes_max,
         };
-        Self { bytes, position, aborted: aborted.into(), aborting: BTreeSet::new(), rules, open: None }
+        Self {
+            bytes,
+            position,
+            gap_end: None,
+            aborted: aborted.into(),
+            aborting: BTreeSet::new(),
+            rules,
+            open: None,
+        }
     }
 
     /// The offset after the last record that was handed out or skipped.
@@ -93,15 +103,24 @@ impl Unread {
                 }
             };
             let Some(record) = open.next(partition)? else {
-                self.position = self.position.max(open.header.end_offset());
+                let end = open.header.end_offset();
+                self.skip_gap(end);
                 self.open = None;
                 continue;
             };
             // Answers begin with the whole batch that holds the position.
             if record.offset.end() > self.position {
+                self.skip_gap(EndOffset(record.offset.0));
                 self.position = record.offset.end();
                 return Ok(Some(record));
             }
+        }
+    }
+
+    /// The log has no record between the position and an offset.
+    fn skip_gap(&mut self, end: EndOffset) {
+        if end > self.position {
+            (self.position, self.gap_end) = (end, Some(end));
         }
     }
 
@@ -122,6 +141,7 @@ impl Unread {
             }
             let whole = batch.bytes().len();
             let payload = self.bytes.slice_ref(batch.payload());
+            self.skip_gap(EndOffset(header.base_offset));
             let skip = self.is_skipped(&header, &payload);
             let rest = self.bytes.slice(whole..);
             if !skip && header.end_offset() > self.position {

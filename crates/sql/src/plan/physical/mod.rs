@@ -49,8 +49,6 @@ pub struct Query {
     pub(crate) ignores_ttl: bool,
     /// Whether an `OVER` window or a sort keeps the rows at the watermark, because more with their time can arrive.
     pub(crate) awaits_ties: bool,
-    /// Whether it has operators that releases before `ottla.version` 9 lack.
-    pub(crate) needs_format_2: bool,
     pub(crate) plan: LogicalPlan,
     /// Unless it is that of a job: what was planned, and the tables of the catalog with which it was.
     pub(crate) origin: Option<(Box<ast::Query>, BTreeMap<String, Table>)>,
@@ -148,7 +146,6 @@ impl Planner<'_> {
             has_local_times: false,
             ignores_ttl: false,
             awaits_ties: false,
-            needs_format_2: false,
             plan: plan.clone(),
             origin: None,
         };
@@ -303,8 +300,7 @@ impl Builder {
                 Stateless::CurrentWatermark(output)
             }
             Action::Windows(windows) => {
-                self.query.needs_format_2 |=
-                    self.is_proctime(&step.input, &step.expressions[0], "a window")?;
+                self.is_proctime(&step.input, &step.expressions[0], "a window")?;
                 Stateless::Windows(*windows, zone_of(&step.expressions[0], schema), time()?, output)
             }
             Action::Unnest | Action::OuterUnnest => Stateless::Unnest {
@@ -316,7 +312,6 @@ impl Builder {
                 // Its input has no updates, so it needs no versions of its own.
                 needs.reading =
                     if needs.reading == Reading::Lookup { Reading::Lookup } else { Reading::Changes };
-                self.query.needs_format_2 = true;
                 let columns = schema.columns().into_iter().map(Expr::Column).chain([lit(1i64)]);
                 Stateless::Project(self.compile_all(&Vec::from_iter(columns), &step.input)?, output)
             }

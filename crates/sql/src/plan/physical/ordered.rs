@@ -59,7 +59,6 @@ impl Builder {
         let number = self.number(&format!("over {key_count} keys, {frame:?}, {calls:?}"), &[&feed])?;
         self.query.is_unbounded |= key_count > 0 && !matches!(frame, Frame::Range(Some(_)));
         self.query.ignores_ttl |= matches!(frame, Frame::Rows(Some(_)));
-        self.query.needs_format_2 = true;
         let order = order
             .into_iter()
             .map(|(descending, nulls_first)| SortOptions { descending, nulls_first })

@@ -1,6 +1,6 @@
 //! Builds the operators that have state. Below each is a projection of what it needs, and one that drops late rows.
 
-use super::{Builder, Needs, Query, Reading, compile, nullable};
+use super::{Builder, Needs, Reading, compile, nullable};
 use crate::catalog::Mode;
 use crate::functions::conjunction;
 use crate::plan::calls;
@@ -120,7 +120,6 @@ impl Builder {
     ) -> Result<()> {
         let has_deletions = Properties::of(&node.input, self.mode).is_updating;
         let (calls, arguments) = calls::of(node)?;
-        self.query.needs_format_2 |= calls.iter().any(|call| call.function.collects(has_deletions));
         let is_refused = |call: &dataflow::Call| {
             call.is_distinct && [Function::First, Function::Last].contains(&call.function)
         };
@@ -288,8 +287,8 @@ impl Builder {
             if keys.is_empty() {
                 return Err(Error::new("FOR SYSTEM_TIME AS OF needs an equality in ON"));
             }
-            let Query { is_unbounded, ignores_ttl, needs_format_2, .. } = &mut self.query;
-            [is_unbounded, ignores_ttl, needs_format_2].into_iter().for_each(|flag| *flag |= retracts);
+            self.query.is_unbounded |= retracts;
+            self.query.ignores_ttl |= retracts;
             let mut operator = Temporal::new(number, shape, times, retracts)?;
             operator.zone = times.map_or(Ok(Zone::UTC), |times| self.zone_of_versions(inputs, times))?;
             (right_needs.is_timed, right_needs.reading) =

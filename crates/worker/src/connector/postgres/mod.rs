@@ -1,15 +1,9 @@
 //! PostgreSQL: the connector `jdbc` writes its tables, and `postgres-cdc` reads them.
 
 mod capture;
-pub(crate) mod guard;
-pub(crate) mod ledger;
-pub(crate) mod oversized;
-pub(crate) mod quoting;
-pub(crate) mod server;
+mod deliveries;
 mod sink;
 mod statements;
-pub(crate) mod values;
-pub(crate) mod wal;
 
 pub(crate) use capture::{Captured, Stored};
 
@@ -18,6 +12,7 @@ use crate::stop::Stop;
 use capture::Capture;
 use jobs::Slot;
 use jobs::protocol::Task;
+use postgres::guard;
 use sink::PostgresSink;
 use sql::{Result, Table};
 use std::sync::Arc;

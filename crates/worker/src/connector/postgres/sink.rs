@@ -3,10 +3,8 @@
 //! A batch is one transaction. If a row fails it, the rows are written one by one, and each gets its own outcome.
 //! The session holds an advisory lock, which keeps two workers of a job from writing at once.
 
-use super::quoting::{SESSION, evict, lock_key};
-use super::server::{Allowed, Connection, Server, explain};
+use super::deliveries::Deliveries;
 use super::statements::{Shape, Statements, table_name};
-use super::values::is_rounded_by;
 use crate::clock;
 use crate::connector::interface::{Message, Outcome, Sent, Sink};
 use crate::format::Finding;
@@ -14,6 +12,9 @@ use crate::stop::Stop;
 use formats::json_text::JsonText;
 use jobs::protocol::Task;
 use jobs::{Warning, WarningKind};
+use postgres::quoting::{SESSION, evict, lock_key};
+use postgres::server::{Allowed, Connection, Server, explain};
+use postgres::values::is_rounded_by;
 use sql::{Result, Table};
 use std::cell::Cell;
 use std::collections::{BTreeSet, HashSet};
@@ -46,6 +47,8 @@ struct Target {
     lock: String,
     /// The tables of this database into which jobs copy captured tables.
     peers: Vec<String>,
+    /// `None` if rows have a key, or may be written twice.
+    deliveries: Option<Deliveries>,
 }
 
 struct Session {
@@ -111,7 +114,11 @@ impl PostgresSink {
             .enable_all()
             .build()
             .map_err(|error| Stop::Retry(error.to_string()))?;
-        let target = Target { allowed, table: table.clone(), lock, peers: Vec::new() };
+        let is_exact = table.key.is_empty()
+            && table.option(sql::DELIVERY_OPTION) != "at-least-once"
+            && task.level >= jobs::REVISION_LEVEL;
+        let deliveries = is_exact.then(|| Deliveries::new(table, &task.state_topic_id));
+        let target = Target { allowed, table: table.clone(), lock, peers: Vec::new(), deliveries };
         Ok(Self { runtime, target, session: None, batch_rows: FIRST_BATCH_ROWS, rounded: BTreeSet::new() })
     }
 
@@ -136,11 +143,19 @@ impl Sink for PostgresSink {
         if messages.is_empty() {
             return Ok(Sent::Done(vec![Outcome::Rejected("its key is NULL".to_owned())]));
         }
+        let is_written = |message: &Message| {
+            self.session.is_some() && self.target.deliveries.as_ref().is_some_and(|own| own.has(message))
+        };
+        let messages =
+            messages.chunk_by(|one, other| is_written(one) == is_written(other)).next().unwrap_or_default();
+        if is_written(&messages[0]) {
+            return Ok(Sent::Done(vec![Outcome::Written; messages.len()]));
+        }
         let (start, was_connected) = (clock::now(), self.session.is_some());
         let attempt = async {
             match &mut self.session {
-                Some(open) => open.write(&self.target, messages).await.map(Sent::Done),
-                None => Session::open(&self.target)
+                Some(open) => open.write(&mut self.target, messages).await.map(Sent::Done),
+                None => Session::open(&mut self.target)
                     .await
                     .map(|new| self.session = Some(new))
                     .map(|()| Sent::Connected),
@@ -188,6 +203,14 @@ impl Sink for PostgresSink {
         std::mem::take(&mut self.rounded).into_iter().map(finding).chain(missed).collect()
     }
 
+    fn records_deliveries(&self) -> bool {
+        self.target.deliveries.is_some()
+    }
+
+    fn forget_deliveries(&mut self, below: i64) {
+        self.target.deliveries.iter_mut().for_each(|own| own.obsolete_below = own.obsolete_below.max(below));
+    }
+
     fn set_peers(&mut self, outputs: Vec<String>) {
         let database = format!("{} ", self.target.allowed.server);
         self.target.peers =
@@ -196,7 +219,7 @@ impl Sink for PostgresSink {
 }
 
 impl Session {
-    async fn open(target: &Target) -> Result<Self, String> {
+    async fn open(target: &mut Target) -> Result<Self, String> {
         let (connection, failed) = (target.allowed.connect().await?, |error| explain(&error));
         connection.client.batch_execute(SESSION).await.map_err(failed)?;
         let lock =
@@ -211,6 +234,9 @@ impl Session {
             return Err(format!(
                 "the previous worker of the job is still connected. If this stays, note that {POOLER}"
             ));
+        }
+        if let Some(deliveries) = &mut target.deliveries {
+            deliveries.load(&connection.client, MARK).await?;
         }
         let (shape, statements, prepared, has_missed) = Default::default();
         Ok(Self { connection, process: row.get(1), shape, statements, prepared, has_missed })
@@ -245,7 +271,7 @@ impl Session {
         Ok(())
     }
 
-    async fn write(&mut self, target: &Target, messages: &[Message]) -> Result<Vec<Outcome>, String> {
+    async fn write(&mut self, target: &mut Target, messages: &[Message]) -> Result<Vec<Outcome>, String> {
         self.begin(&target.table).await?;
         // A rounded key would overwrite another row.
         let mut keys = self.shape.narrowed(&target.table);
@@ -264,7 +290,7 @@ impl Session {
             for rows in self.runs(target, messages) {
                 self.execute(target, &rows).await?;
             }
-            Ok(self.run("COMMIT").await?)
+            Ok(self.commit(target, messages.iter()).await?)
         };
         match together.await {
             Ok(()) => return Ok(vec![Outcome::Written; messages.len()]),
@@ -287,7 +313,19 @@ impl Session {
             outcomes.push(outcome);
             self.run(next).await.map_err(failed)?;
         }
-        self.run("COMMIT").await.map(|()| outcomes).map_err(failed)
+        let written =
+            messages.iter().zip(&outcomes).filter(|(_, outcome)| matches!(outcome, Outcome::Written));
+        self.commit(target, written.map(|(message, _)| message)).await.map_err(failed)?;
+        Ok(outcomes)
+    }
+
+    async fn commit(
+        &self,
+        target: &mut Target,
+        written: impl Iterator<Item = &Message>,
+    ) -> Result<(), tokio_postgres::Error> {
+        let record = target.deliveries.as_mut().map(|own| own.record(written)).unwrap_or_default();
+        self.run(&format!("{record}COMMIT")).await
     }
 
     /// The rows of each statement. Earlier versions matter only if they can free a unique value.

@@ -1,8 +1,8 @@
 //! The statements of the connector `jdbc`. The rows of each are one JSON parameter.
 
-use super::quoting::{joined, literal, quote};
-use super::values::{split_type, sql_type};
 use arrow::datatypes::DataType;
+use postgres::quoting::{joined, literal, quote};
+use postgres::values::{split_type, sql_type};
 use serde::Deserialize;
 use sql::{Table, types};
 use std::collections::BTreeMap;

@@ -36,7 +36,7 @@ impl<'a> Value<'a> for &'a Datum<'a> {
     }
 
     fn scalars(values: &[Option<Self>], _: &str, data_type: &DataType, cx: &Context<'_>) -> Result<ArrayRef> {
-        match typed(values, data_type, cx) {
+        match typed(values, data_type) {
             Some(array) => Ok(cast(&array, data_type)?),
             None => columns::parse(values.iter().map(|value| value.map(text)), data_type, cx),
         }
@@ -45,7 +45,7 @@ impl<'a> Value<'a> for &'a Datum<'a> {
 
 /// `None` if a value needs a conversion.
 #[expect(clippy::wildcard_enum_match_arm, reason = "all others go through their text")]
-fn typed<'a>(values: &[Option<&'a Datum<'a>>], data_type: &DataType, cx: &Context<'_>) -> Option<ArrayRef> {
+fn typed<'a>(values: &[Option<&'a Datum<'a>>], data_type: &DataType) -> Option<ArrayRef> {
     fn all<'a, T, A: FromIterator<Option<T>> + arrow::array::Array + 'static>(
         values: &[Option<&'a Datum<'a>>],
         read: impl Fn(&'a Datum<'a>) -> Option<T>,
@@ -70,13 +70,10 @@ fn typed<'a>(values: &[Option<&'a Datum<'a>>], data_type: &DataType, cx: &Contex
             _ => None,
         }),
         DataType::Float32 | DataType::Float64 => all::<_, Float64Array>(values, |value| {
-            match (value, data_type) {
-                (Datum::Double(number), _) => Some(*number),
-                // A job of an earlier release has widened the shortest text of a float.
-                (Datum::Float(number), _) if *data_type == DataType::Float32 || !cx.keeps_json => {
-                    Some((*number).into())
-                }
-                (Datum::Long(number), _) => number.to_string().parse().ok(),
+            match value {
+                Datum::Double(number) => Some(*number),
+                Datum::Float(number) => Some((*number).into()),
+                Datum::Long(number) => number.to_string().parse().ok(),
                 _ => None,
             }
             // Rows are compared by their bits.

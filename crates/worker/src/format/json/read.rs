@@ -18,10 +18,9 @@ pub(crate) fn rows(
         let objects = texts.iter().map(|text| text.as_deref().map(object).transpose());
         Ok(columns::members(&objects.collect::<Result<Vec<_>>>()?, fields, cx))
     };
-    // A job of an earlier release has rejected such records.
     read(texts).or_else(|error| {
         let escaped = Vec::from_iter(texts.iter().map(|text| text.as_deref().map(with_escaped_controls)));
-        if cx.keeps_json || escaped == texts { Err(error) } else { read(&escaped) }
+        if escaped == texts { Err(error) } else { read(&escaped) }
     })?
 }
 
@@ -58,7 +57,7 @@ pub(crate) fn objects(array: &[u8]) -> Option<Vec<&[u8]>> {
 
 /// Valid JSON without whitespace and needless escapes. Unlike the canonical text of a JSON schema, it keeps the digits of
 /// numbers and repeated keys, and takes any depth, because it does not recurse.
-fn minified(json: &str) -> String {
+pub(crate) fn minified(json: &str) -> String {
     let unescaped = |token: &str| serde_json::to_string(&serde_json::from_str::<String>(token).ok()?).ok();
     formats::json_text::tokens(json)
         .map(|token| {
@@ -117,7 +116,7 @@ impl<'a> Value<'a> for JsonText<'a> {
         }
         let text = |value: Self| match value.raw().as_bytes()[0] {
             b'"' => value.string(),
-            b'{' | b'[' if !cx.keeps_json => Some(minified(value.raw()).into()),
+            b'{' | b'[' => Some(minified(value.raw()).into()),
             _ => Some(value.raw().into()),
         };
         columns::parse(values.iter().map(|value| value.and_then(text)), data_type, cx)

@@ -10,8 +10,8 @@ use super::shape::{Catalog, Shape};
 use super::source::{Probe, Source};
 use super::target::Target;
 use super::verify::Report;
-use crate::connector::postgres::quoting::{joined, literal};
 use objects::{Differences, Sequence};
+use postgres::quoting::{joined, literal};
 use std::time::Duration;
 
 /// How long the source is watched before and after its open transactions are counted. An asynchronous commit is flushed sooner.

@@ -3,14 +3,14 @@
 
 use super::Target;
 use super::batch::{Route, Statement};
-use crate::connector::postgres::server::explain;
-use crate::replication::changes::{Change, Value};
 use crate::replication::halt::Halt;
 use crate::replication::shape::Name;
 use crate::replication::source::ROW_BYTES_MAX;
 use bytes::BytesMut;
 use futures_util::{StreamExt as _, stream};
 use jobs::Blocked;
+use postgres::pgoutput::{Change, Value};
+use postgres::server::explain;
 use std::collections::{BTreeMap, HashMap};
 use std::rc::Rc;
 use tokio_postgres::types::{IsNull, ToSql, Type, to_sql_checked};
@@ -95,7 +95,8 @@ impl Target<'_> {
         else {
             return Ok(None);
         };
-        let key = relation.key(shape).filter(|_| self.register.types(relation).iter().all(Option::is_some));
+        let key =
+            shape.key_in(relation).filter(|_| self.register.types(relation).iter().all(Option::is_some));
         let route = key.and_then(|key| Route::new(relation.clone(), key, actual));
         let route = Rc::new(route.ok_or_else(|| Halt::Mismatch(shape.name.clone()))?);
         self.buffer.routes.insert(relation.oid, route.clone());

@@ -3,9 +3,9 @@
 //! The target's transaction hides the order of the changes in it, so those of a table are merged by key, and applied by
 //! a few statements. Each has one array of texts for each column.
 
-use crate::connector::postgres::quoting::{joined, quote};
-use crate::replication::changes::{Change, Relation, Value};
 use crate::replication::shape::{Name, Shape};
+use postgres::pgoutput::{Change, Relation, Value};
+use postgres::quoting::{joined, quote};
 use std::collections::{BTreeMap, HashMap};
 use std::rc::Rc;
 

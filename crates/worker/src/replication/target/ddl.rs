@@ -3,10 +3,10 @@
 //! They follow from what the target has now, so they can be made again after a crash, or after an operator's own DDL.
 //! None drops a column or a table.
 
-use crate::connector::postgres::quoting::{joined, literal, quote, quote_all};
 use crate::replication::plan::holds;
 use crate::replication::register::Entry;
 use crate::replication::shape::{Catalog, Column, Name, Shape, UserType};
+use postgres::quoting::{joined, literal, quote, quote_all};
 use std::collections::BTreeSet;
 
 /// What the job has stored for a target table.

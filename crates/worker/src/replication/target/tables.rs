@@ -1,7 +1,6 @@
 //! Creates, alters, copies and verifies the tables of a target.
 
 use super::{Target, begin_sql, ddl};
-use crate::connector::postgres::quoting::{joined, literal, quote, quote_all};
 use crate::replication::catalog::{self, FIELDS, FINGERPRINT};
 use crate::replication::halt::Halt;
 use crate::replication::plan::holds;
@@ -10,6 +9,7 @@ use crate::replication::shape::{Catalog, Column, Name, Shape, UserType};
 use crate::replication::source::{Snapshot, Source, read_rows};
 use bytes::Bytes;
 use futures_util::SinkExt as _;
+use postgres::quoting::{joined, literal, quote, quote_all};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 pub(super) const REMEDY: &str =

@@ -5,7 +5,6 @@ use super::event::{self, Layout, Origin};
 use super::{Route, Topics};
 use crate::clock;
 use crate::cluster::Offsets;
-use crate::connector::postgres::quoting::quote_all;
 use crate::replication::halt::Halt;
 use crate::replication::register::Entry;
 use crate::replication::shape::{Catalog, Name, Shape};
@@ -14,6 +13,7 @@ use crate::stop::Stop;
 use bytes::Bytes;
 use client::OffsetSpec;
 use jobs::Blocked;
+use postgres::quoting::quote_all;
 
 impl Topics<'_> {
     /// Copies the tables at a barrier, where the topics have all changes before the snapshot.
@@ -27,7 +27,7 @@ impl Topics<'_> {
                 table: "",
                 lsn: snapshot.lsn,
                 xid: None,
-                millis: clock::now_millis(),
+                millis: snapshot.millis,
                 reselected: &[],
                 unavailable: &[],
             };
@@ -85,7 +85,7 @@ impl Topics<'_> {
                 });
                 let records =
                     deletion.into_iter().chain(held.key.clone().map(|key| (Some(key), None))).collect();
-                self.push(&route, records, 0, || blocked(&route, &held.before))?;
+                self.push(&route, records, (0, origin.millis), || blocked(&route, &held.before))?;
                 self.commit_if_full()?;
             }
             self.cx.count_rows(1);
@@ -183,7 +183,7 @@ impl Topics<'_> {
             }
             let value = event::event('r', [None, Some(row)], &origin, clock::now_millis());
             self.cx.books.borrow_mut().head.records_in += u64::from(self.cx.target.is_none());
-            self.push(&route, vec![(key.clone(), Some(value))], 0, || {
+            self.push(&route, vec![(key.clone(), Some(value))], (0, origin.millis), || {
                 blocked(&route, key.as_deref().unwrap_or(row))
             })?;
             Ok(self.commit_if_full()?)

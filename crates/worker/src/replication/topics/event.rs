@@ -1,10 +1,10 @@
 //! Writes rows as the change events of Debezium. It has no clock and no I/O.
 
-use crate::connector::postgres::values;
-use crate::replication::changes::Value;
 use crate::replication::shape::{Name, Shape};
 use arrow::datatypes::DataType;
 use bytes::Bytes;
+use postgres::pgoutput::Value;
+use postgres::values;
 use std::io::Write as _;
 
 /// What Debezium sends for a TOAST value that it does not have.

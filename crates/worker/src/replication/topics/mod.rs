@@ -10,15 +10,12 @@ pub(super) use names::check_names;
 pub(super) use tables::check_permissions;
 
 use super::catalog::FIRST_OID;
-use super::changes::{Change, Relation, Value};
 use super::context::Context;
 use super::halt::Halt;
 use super::register::{Entry, Progress, Register};
 use super::shape::Name;
 use super::source::Source;
 use crate::clock;
-use crate::connector::postgres::ledger::{Ledger, Position};
-use crate::connector::postgres::quoting::{joined, literal, quote};
 use crate::output::RECORD_BYTES_MAX;
 use crate::stop::Stop;
 use bytes::Bytes;
@@ -26,6 +23,9 @@ use client::ProducerRecord;
 use client::core::partitioner::partition_of_key;
 use event::{Layout, Origin};
 use jobs::Blocked;
+use postgres::ledger::{Ledger, Position};
+use postgres::pgoutput::{Change, Relation, Value};
+use postgres::quoting::{joined, literal, quote};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::rc::Rc;
 use std::time::Instant;
@@ -158,7 +158,8 @@ impl<'a> Topics<'a> {
         let is_copied = self.copies.contains(&shape.name);
         let unknown = relation.columns.iter().zip(&types).filter(|(_, base)| base.is_none());
         let unknown = Vec::from_iter(unknown.map(|(column, _)| column.name.to_string()));
-        let Some(key) = relation.key(shape).filter(|_| is_copied || types.iter().all(Option::is_some)) else {
+        let Some(key) = shape.key_in(relation).filter(|_| is_copied || types.iter().all(Option::is_some))
+        else {
             let name = shape.name.clone();
             self.register.update(&name, |entry| entry.snapshot_lsn = None);
             return if is_copied { Ok(None) } else { Err(Halt::Mismatch(name)) };
@@ -245,7 +246,7 @@ impl<'a> Topics<'a> {
                 Some(event::event(if is_update { 'u' } else { 'c' }, [before, Some(&after)], &origin, now)),
             ));
         }
-        self.push(route, records, change.id.commit_lsn, blocked)
+        self.push(route, records, (change.id.commit_lsn, change.millis), blocked)
     }
 
     /// Adds the records of one row, or none of them if one is too large.
@@ -253,7 +254,7 @@ impl<'a> Topics<'a> {
         &mut self,
         route: &Route,
         records: Vec<(Option<Bytes>, Option<Bytes>)>,
-        commit_lsn: u64,
+        (commit_lsn, commit_millis): (u64, i64),
         blocked: impl FnOnce() -> Blocked,
     ) -> Result<(), Halt> {
         let size = |(key, value): &(Option<Bytes>, Option<Bytes>)| {
@@ -262,6 +263,8 @@ impl<'a> Topics<'a> {
         if records.iter().any(|record| size(record) > route.bytes_max) {
             return self.refuse(route, commit_lsn, blocked());
         }
+        // A topic rejects timestamps that are far ahead, as those of a source with a wrong clock would be.
+        let timestamp = Some(base::Timestamp(commit_millis.min(clock::now_millis())));
         for record in records {
             self.bytes += size(&record) + size_of::<ProducerRecord>();
             let partition = Some(record.0.as_ref().map_or(0, |key| partition_of_key(key, route.partitions)));
@@ -270,6 +273,7 @@ impl<'a> Topics<'a> {
                 partition,
                 key: record.0,
                 value: record.1,
+                timestamp,
                 ..ProducerRecord::default()
             });
         }

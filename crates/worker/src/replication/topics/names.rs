@@ -1,10 +1,10 @@
 //! The topic of each table, and the declaration with which SQL reads it.
 
 use crate::cluster::Offsets;
-use crate::connector::postgres::quoting::joined;
-use crate::connector::postgres::values::sql_type;
 use crate::replicated::{self, Description};
 use crate::replication::shape::{Catalog, Column, Name, Shape};
+use postgres::quoting::joined;
+use postgres::values::sql_type;
 use sql::{Hidden, Start, types};
 use std::collections::{BTreeMap, HashMap};
 use std::fmt::Write as _;

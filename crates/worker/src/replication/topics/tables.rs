@@ -4,7 +4,6 @@ use super::Topics;
 use super::names::{self, Owner};
 use crate::clock;
 use crate::cluster::Offsets;
-use crate::connector::postgres::wal::IDLE_EVERY;
 use crate::output::RECORD_BYTES_MAX;
 use crate::replicated::{Description, descriptions, index_of, index_topic};
 use crate::replication::books::BATCH_BYTES;
@@ -15,6 +14,7 @@ use crate::replication::register::{Entry, foreign_rows};
 use crate::replication::shape::{Catalog, Name, Shape};
 use crate::stop::Stop;
 use client::{AlterOp, ConfigResource, ErrorCode, NewTopic, Operation, ProducerRecord};
+use postgres::slot::IDLE_EVERY;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 

@@ -1,11 +1,12 @@
 //! The connections of `postgres-cdc`, and the names of its replication slot and its publication.
 
-use crate::connector::postgres::quoting::quote;
-use crate::connector::postgres::server::{Allowed, Server};
-use crate::connector::postgres::wal::Session;
 use crate::stop::Stop;
 use dataflow::encoding::hash;
 use jobs::protocol::Task;
+use postgres::quoting::quote;
+use postgres::server::{Allowed, Server};
+use postgres::session::Session;
+use postgres::ssl::{Mode, Ssl};
 use sql::Table;
 
 /// A table in PostgreSQL.
@@ -32,12 +33,12 @@ impl Database {
         let publication = table.options.get("debezium.publication.name").unwrap_or(&slot).clone();
         let [host, database, user, password] =
             ["hostname", "database-name", "username", "password"].map(|key| table.option(key).to_owned());
-        let (port, has_tls) = (
-            table.option("port").parse().unwrap_or_default(),
-            table.option("debezium.database.sslmode") != "disable",
-        );
-        let ca_file = table.options.get("debezium.database.sslrootcert").cloned();
-        let allowed = Server { host, port, database, user, password, has_tls, ca_file }.allowed_for(task)?;
+        let ssl = Ssl {
+            mode: Mode::named(table.option("debezium.database.sslmode")).unwrap_or_default(),
+            ca_file: table.options.get("debezium.database.sslrootcert").cloned(),
+        };
+        let port = table.option("port").parse().unwrap_or_default();
+        let allowed = Server { host, port, database, user, password, ssl }.allowed_for(task)?;
         Ok(Self { table: table.clone(), slot, publication, suffix: suffix(table, task), allowed })
     }
 

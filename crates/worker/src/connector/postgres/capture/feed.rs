@@ -8,17 +8,15 @@ use super::row::{Change, Layout, Value};
 use super::storage::{Storage, leaves};
 use super::table::Checked;
 use crate::clock;
-use crate::connector::postgres::guard::{self, IS_SYNCHRONOUS, Risks};
-use crate::connector::postgres::ledger;
-use crate::connector::postgres::oversized::{self, OVERSIZED};
-use crate::connector::postgres::quoting::{IS_BLOCKING, evict, literal, quote};
-use crate::connector::postgres::wal::{
-    Collector, Frame, INVALID_TEXT, Link, PROBE_EVERY, SILENT_MILLIS, Session, ended,
-};
 use crate::record::BATCH_BYTES;
 use crate::stop::Stop;
 use dataflow::encoding::hash;
 use pg_walstream::parse_lsn;
+use postgres::guard::{self, IS_SYNCHRONOUS, Risks};
+use postgres::ledger;
+use postgres::quoting::{IS_BLOCKING, evict, literal, quote};
+use postgres::session::Session;
+use postgres::slot::{Collector, Frame, Link, PROBE_EVERY, SILENT_MILLIS, Slot, ended};
 use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -219,16 +217,8 @@ impl Reader {
             Pending::new(Changes::new(position, confirmed, Layout::new(&database.table), table.columns)),
         );
         self.shared.facts().phase = Phase::Streaming;
-        match session.stream(&database.slot, publication, &self.shared.link, stream, &self.sender) {
-            Err(Stop::Retry(cause)) if cause.contains(INVALID_TEXT) => {
-                Err(Stop::fail(format!("{cause}. {SNAPSHOT}")))
-            }
-            Err(Stop::Retry(cause)) if cause.contains(OVERSIZED) => {
-                drop(session);
-                Err(self.broken(&oversized::explain(&database.allowed, &database.slot, publication)))
-            }
-            other => other,
-        }
+        let slot = Slot { source: &database.allowed, name: &database.slot, publications: publication };
+        Err(slot.read(session, &self.shared.link, stream, &self.sender))
     }
 
     fn guard(&self, session: &mut Session) -> Result<(), Stop> {
@@ -370,6 +360,10 @@ impl Collector for Stream<'_> {
 
     fn take(&mut self) -> Message {
         self.1.take()
+    }
+
+    fn unreadable(&self, cause: &str) -> Stop {
+        self.0.broken(cause)
     }
 
     fn may_confirm(&self) -> bool {

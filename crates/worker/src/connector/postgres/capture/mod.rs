@@ -12,14 +12,14 @@ mod source;
 mod storage;
 mod table;
 
-use super::server::Allowed;
-use super::{guard, ledger};
 use crate::stop::Stop;
 use crate::upsert::ByRecord;
 use database::Database;
 use dataflow::State;
 use feed::{Feed, Message};
 use jobs::protocol::Task;
+use postgres::server::Allowed;
+use postgres::{guard, ledger};
 use serde::{Deserialize, Serialize};
 use sql::Table;
 use std::collections::BTreeSet;

@@ -4,8 +4,8 @@ use super::Position;
 use super::changes::{Changes, Step};
 use super::feed::{End, Message, Obsolete};
 use crate::clock;
-use crate::connector::postgres::wal::{Frame, IDLE_EVERY};
 use crate::record::{BATCH_BYTES, BATCH_RECORDS};
+use postgres::slot::{Frame, IDLE_EVERY};
 use std::time::Instant;
 
 pub(super) struct Pending {

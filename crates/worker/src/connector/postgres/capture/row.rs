@@ -1,7 +1,7 @@
 //! Rows of PostgreSQL, whose values are text, as JSON objects with the declared columns.
 
-use crate::connector::postgres::values::{is_rounded, write, write_misfit};
 use arrow::datatypes::DataType;
+use postgres::values::{is_rounded, write, write_misfit};
 
 use bytes::Bytes;
 use formats::json_text::JsonText;

@@ -5,13 +5,13 @@ use super::row::{self, Change};
 use super::{Capture, Captured, Position, Stored};
 use crate::clock;
 use crate::connector::Source;
-use crate::connector::postgres::wal::is_recent;
 use crate::format::Finding;
 use crate::record::{BATCH_BYTES, REJECTED_HEADER, Record};
 use crate::stop::Stop;
 use bytes::Bytes;
 use client::Header;
 use jobs::{Slot, Warning, WarningKind};
+use postgres::slot::is_recent;
 use std::collections::{HashMap, VecDeque};
 
 /// A table is current if all changes up to so long ago are read.

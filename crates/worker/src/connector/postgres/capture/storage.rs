@@ -1,9 +1,9 @@
 //! Notices DDL that changes the rows of a captured table, which the WAL does not have as changes.
 
 use super::table::Checked;
-use crate::connector::postgres::quoting::{joined, literal};
-use crate::connector::postgres::wal::Session;
 use crate::stop::Stop;
+use postgres::quoting::{joined, literal};
+use postgres::session::Session;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

@@ -2,10 +2,10 @@
 
 use super::database::Database;
 use super::storage::leaves;
-use crate::connector::postgres::guard;
-use crate::connector::postgres::quoting::{HAS_IDENTITY, literal, quote};
-use crate::connector::postgres::wal::{Session, generated_columns};
 use crate::stop::Stop;
+use postgres::guard;
+use postgres::quoting::{HAS_IDENTITY, literal, quote};
+use postgres::session::{Session, generated_columns};
 
 /// Whether tables inherit from `c` that are not its partitions.
 const HAS_HEIRS: &str = "(relkind = 'r' AND EXISTS (SELECT FROM pg_inherits WHERE inhparent = c.oid))";

@@ -4,7 +4,8 @@ use client::AdminError;
 use jobs::protocol::Event;
 use sql::Error;
 
-pub(crate) enum Stop {
+/// The end of a worker that has not finished.
+pub enum Stop {
     /// It would happen again.
     Fail(Error),
     /// Something is unavailable, or a permission is missing. The node starts the job again.
@@ -12,7 +13,8 @@ pub(crate) enum Stop {
 }
 
 impl Stop {
-    pub(crate) fn fail(message: impl Into<String>) -> Self {
+    /// A failure with a message.
+    pub fn fail(message: impl Into<String>) -> Self {
         Self::Fail(Error::new(message))
     }
 }

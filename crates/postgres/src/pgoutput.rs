@@ -1,56 +1,70 @@
 //! Decodes the messages of pgoutput. It has no clock and no I/O.
 
-use super::shape::{Name, Shape};
-use crate::connector::postgres::ledger::ChangeId;
-use crate::connector::postgres::wal;
+use crate::ledger::ChangeId;
 use bytes::Bytes;
 use pg_walstream::{ColumnInfo, LogicalReplicationMessage as Decoded, LogicalReplicationParser, TupleData};
 use std::collections::HashMap;
 use std::rc::Rc;
 
-pub(super) use pg_walstream::ColumnData as Value;
+pub use pg_walstream::ColumnData as Value;
 
 /// `REPLICA IDENTITY FULL`.
 const FULL: u8 = b'f';
 
 /// A table as it was when its changes were made.
 #[derive(Default)]
-pub(super) struct Relation {
-    pub(super) oid: u32,
-    pub(super) columns: Vec<ColumnInfo>,
+pub struct Relation {
+    /// The id of the table.
+    pub oid: u32,
+    /// Its published columns.
+    pub columns: Vec<ColumnInfo>,
     /// Whether updates and deletions have the whole old row.
-    pub(super) is_full: bool,
+    pub is_full: bool,
 }
 
 /// An insertion, an update, a deletion, or without any row a `TRUNCATE`.
 #[derive(Clone)]
-pub(super) struct Change {
-    pub(super) id: ChangeId,
-    pub(super) relation: Rc<Relation>,
+pub struct Change {
+    /// Its place in the stream.
+    pub id: ChangeId,
+    /// Its table.
+    pub relation: Rc<Relation>,
     /// The replica identity of a deleted row, or of an updated one whose identity may have changed.
-    pub(super) old: Option<Vec<Value>>,
-    pub(super) new: Option<Vec<Value>>,
-    pub(super) is_update: bool,
-    pub(super) xid: u32,
+    pub old: Option<Vec<Value>>,
+    /// The row after an insertion or an update.
+    pub new: Option<Vec<Value>>,
+    /// Whether it is an update, which may lack the old row.
+    pub is_update: bool,
+    /// The id of its transaction.
+    pub xid: u32,
     /// The time of its commit.
-    pub(super) millis: i64,
+    pub millis: i64,
 }
 
-pub(super) enum Step {
+/// What a message means.
+pub enum Step {
+    /// It describes a table or a type.
     Nothing,
+    /// A transaction begins.
     Begin {
+        /// Where it has committed.
         commit_lsn: u64,
     },
+    /// A row changes.
     Change(Change),
+    /// Some tables lose all rows.
     Truncate(Vec<Change>),
-    /// `commit` is the LSN and the time of a transaction that has changes.
+    /// The transaction ends.
     End {
+        /// Its LSN and its time, if it has changes.
         commit: Option<(u64, i64)>,
+        /// The position after it.
         end_lsn: u64,
     },
 }
 
-pub(super) struct Decoder {
+/// The state of one stream.
+pub struct Decoder {
     parser: LogicalReplicationParser,
     relations: HashMap<u32, Rc<Relation>, foldhash::fast::FixedState>,
     /// The last change, and the id and the time of its transaction.
@@ -58,25 +72,8 @@ pub(super) struct Decoder {
 }
 
 impl Relation {
-    /// Where the columns of a shape's key are. `None` if changes do not identify their rows in that way.
-    pub(super) fn key(&self, shape: &Shape) -> Option<Vec<usize>> {
-        let identity = self.columns.iter().filter(|column| column.is_key() && !self.is_full).count();
-        let place = |name: &String| {
-            let type_oid = shape.column(name)?.type_oid;
-            self.columns.iter().position(|own| {
-                *own.name == **name && own.type_id == type_oid && (identity == 0 || own.is_key())
-            })
-        };
-        shape
-            .key
-            .iter()
-            .map(place)
-            .collect::<Option<_>>()
-            .filter(|_| identity == 0 || identity == shape.key.len())
-    }
-
     /// The start of a row with the names of its columns, for a status. The key comes first.
-    pub(super) fn describe(&self, key: &[usize], row: &[Value]) -> String {
+    pub fn describe(&self, key: &[usize], row: &[Value]) -> String {
         let others = (0..row.len()).filter(|place| !key.contains(place) && row[*place].is_text());
         let value = |place: usize| {
             let bytes = row[place].as_bytes();
@@ -91,7 +88,8 @@ impl Relation {
 }
 
 impl Change {
-    pub(super) fn bytes(&self) -> usize {
+    /// About its size in memory.
+    pub fn bytes(&self) -> usize {
         self.old
             .iter()
             .chain(&self.new)
@@ -102,16 +100,17 @@ impl Change {
     }
 
     /// The size of its new row as text.
-    pub(super) fn new_bytes(&self) -> usize {
+    pub fn new_bytes(&self) -> usize {
         self.new.iter().flatten().map(|value| value.as_bytes().len()).sum()
     }
 
     /// The row that has the key before the change.
-    pub(super) fn before(&self) -> Option<&[Value]> {
+    pub fn before(&self) -> Option<&[Value]> {
         self.old.as_deref().or(self.new.as_deref().filter(|_| self.is_update))
     }
 
-    pub(super) fn changes_key(&self, key: &[usize]) -> bool {
+    /// Whether it updates one of the columns at some places.
+    pub fn changes_key(&self, key: &[usize]) -> bool {
         let differs = |(old, new): (&Vec<Value>, &Vec<Value>)| {
             key.iter().any(|place| old[*place].as_bytes() != new[*place].as_bytes())
         };
@@ -119,7 +118,7 @@ impl Change {
     }
 
     /// For a status.
-    pub(super) fn describe(&self, table: &Name, key: &[usize]) -> String {
+    pub fn describe(&self, table: &impl std::fmt::Display, key: &[usize]) -> String {
         match (self.before(), self.new.as_deref()) {
             (None, None) => format!("TRUNCATE {table}"),
             (None, Some(row)) => format!("INSERT INTO {table}: {}", self.relation.describe(key, row)),
@@ -129,20 +128,23 @@ impl Change {
     }
 }
 
-impl Decoder {
-    pub(super) fn new() -> Self {
+impl Default for Decoder {
+    fn default() -> Self {
         Self {
             parser: LogicalReplicationParser::with_protocol_version(1),
             relations: HashMap::default(),
             last: Default::default(),
         }
     }
+}
 
+impl Decoder {
+    /// Takes the next message. An error means that the stream is invalid.
     #[expect(clippy::wildcard_enum_match_arm, reason = "the others are about types, or of later protocols")]
-    pub(super) fn next(&mut self, message: Bytes) -> Result<Step, String> {
+    pub fn decode(&mut self, message: Bytes) -> Result<Step, String> {
         Ok(match self.parser.parse_wal_message_bytes(message).map_err(|error| error.to_string())?.message {
             Decoded::Begin { final_lsn: commit_lsn, timestamp, xid } => {
-                self.last = (ChangeId { commit_lsn, number: 0 }, xid, wal::millis(timestamp));
+                self.last = (ChangeId { commit_lsn, number: 0 }, xid, millis(timestamp));
                 Step::Begin { commit_lsn }
             }
             Decoded::Commit { commit_lsn, end_lsn, timestamp, .. } => {
@@ -194,4 +196,9 @@ impl Decoder {
         let (id, xid, millis) = self.last;
         Ok(Change { id, relation, old, new, is_update: false, xid, millis })
     }
+}
+
+/// PostgreSQL counts microseconds from 2000.
+const fn millis(timestamp: i64) -> i64 {
+    timestamp / 1_000 + 946_684_800_000
 }

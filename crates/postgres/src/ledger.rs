@@ -4,33 +4,36 @@
 //! committed (G20). Each skips those before its own position (G18), and those that a table's snapshot includes (G17).
 //! A destination that has copied a table commits only once the other tables have reached that snapshot (G19).
 
-use super::wal::RESTORED;
+use crate::session::RESTORED;
 use base::planted;
 use serde::{Deserialize, Serialize};
 
 /// A place in the changes of a database.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Position {
+pub struct Position {
     /// The transactions that have committed before this are applied.
-    pub(crate) lsn: u64,
+    pub lsn: u64,
     /// The commit LSN of a transaction that is applied in part, and the number of those changes.
-    pub(super) partial: Option<(u64, u64)>,
+    pub partial: Option<(u64, u64)>,
     /// The commit LSN and time of the last whole transaction with changes.
-    pub(super) last: Option<(u64, i64)>,
+    pub(crate) last: Option<(u64, i64)>,
 }
 
 /// The identity of a change, which is the same each time that the slot sends it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct ChangeId {
-    pub(crate) commit_lsn: u64,
+pub struct ChangeId {
+    /// That of its transaction.
+    pub commit_lsn: u64,
     /// In its transaction, from 1.
-    pub(crate) number: u64,
+    pub number: u64,
 }
 
-pub(crate) struct Ledger {
+/// The positions of one destination.
+pub struct Ledger {
     /// After the changes that are applied.
-    pub(crate) position: Position,
-    pub(crate) committed: Position,
+    pub position: Position,
+    /// After the changes that are committed.
+    pub committed: Position,
     /// Whether it commits only whole transactions.
     is_atomic: bool,
     /// It commits no lower LSN.
@@ -40,20 +43,21 @@ pub(crate) struct Ledger {
 }
 
 impl Position {
-    pub(crate) fn at(lsn: u64) -> Self {
+    /// The position between two transactions.
+    pub fn at(lsn: u64) -> Self {
         Self { lsn, ..Self::default() }
     }
 }
 
 impl Ledger {
     /// The slot sends the transactions from `confirmed` on.
-    pub(crate) fn new(position: Position, confirmed: u64, is_atomic: bool) -> Self {
+    pub fn new(position: Position, confirmed: u64, is_atomic: bool) -> Self {
         let replay = Replay::new(confirmed, position.lsn, position.last);
         Self { position, committed: position, is_atomic, floor: 0, is_in_transaction: false, replay }
     }
 
     /// All transactions that have committed before an LSN are sent. Fails if they are not those that were applied.
-    pub(crate) fn reach(&mut self, lsn: u64) -> Result<(), String> {
+    pub fn reach(&mut self, lsn: u64) -> Result<(), String> {
         if !self.is_in_transaction && lsn >= self.position.lsn {
             self.replay.take().map_or(Ok(()), Replay::finish)?;
             self.position.lsn = lsn;
@@ -62,22 +66,22 @@ impl Ledger {
     }
 
     /// Whether the source is not yet known to have what was applied.
-    pub(crate) const fn is_replaying(&self) -> bool {
+    pub const fn is_replaying(&self) -> bool {
         self.replay.is_some()
     }
 
     /// Follows [`reach`](Self::reach) with the transaction's commit LSN.
-    pub(crate) const fn begin(&mut self) {
+    pub const fn begin(&mut self) {
         self.is_in_transaction = true;
     }
 
     /// Whether a change of a table with a snapshot at an LSN is new to the destination.
-    pub(crate) fn admits(&self, id: ChangeId, snapshot_lsn: u64) -> bool {
+    pub fn admits(&self, id: ChangeId, snapshot_lsn: u64) -> bool {
         (!self.includes(id) || planted!(G18)) && (id.commit_lsn >= snapshot_lsn || planted!(G17))
     }
 
     /// Notes that a change is applied, or was not needed.
-    pub(crate) fn pass(&mut self, id: ChangeId) {
+    pub fn pass(&mut self, id: ChangeId) {
         if !self.includes(id) {
             self.position.partial = Some((id.commit_lsn, id.number));
         }
@@ -89,7 +93,7 @@ impl Ledger {
     }
 
     /// `commit` is the LSN and the time of a transaction that has changes.
-    pub(crate) fn end(&mut self, commit: Option<(u64, i64)>, end_lsn: u64) -> Result<(), String> {
+    pub fn end(&mut self, commit: Option<(u64, i64)>, end_lsn: u64) -> Result<(), String> {
         let last = self.replay.as_mut().map_or(&mut self.position.last, |replay| &mut replay.last);
         *last = commit.or(*last);
         self.position.partial.take_if(|(lsn, _)| *lsn < end_lsn);
@@ -98,16 +102,17 @@ impl Ledger {
     }
 
     /// Notes that the open transaction of the destination has a table as it was at an LSN.
-    pub(crate) const fn hold_until(&mut self, lsn: u64) {
+    pub const fn hold_until(&mut self, lsn: u64) {
         self.floor = lsn;
     }
 
-    pub(crate) fn may_commit(&self) -> bool {
+    /// Whether the destination has a state that the source has had.
+    pub fn may_commit(&self) -> bool {
         !(self.is_atomic && self.is_in_transaction) && (self.position.lsn >= self.floor || planted!(G19))
     }
 
     /// The LSN before which the slot may discard changes. `None` until the source is known to have what was applied.
-    pub(crate) fn confirmable<'a>(all: impl Iterator<Item = &'a Self>) -> Option<u64> {
+    pub fn confirmable<'a>(all: impl Iterator<Item = &'a Self>) -> Option<u64> {
         let lsns = all.map(|own| own.replay.is_none().then_some(own.committed.lsn));
         if planted!(G20) { lsns.max() } else { lsns.min() }.flatten()
     }

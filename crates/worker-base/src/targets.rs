@@ -6,7 +6,7 @@ use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _};
 
 /// Hosts and ports. `localhost:0`, the default of `ottla dev`, stands for every port of every loopback address.
 #[derive(Clone, Debug)]
-pub(crate) struct Targets(Vec<(String, u16)>);
+pub struct Targets(Vec<(String, u16)>);
 
 fn resolve(host: &str, port: u16) -> std::io::Result<Vec<SocketAddr>> {
     let addresses = (host.trim_start_matches('[').trim_end_matches(']'), port).to_socket_addrs()?;
@@ -20,7 +20,8 @@ fn is_loopback(host: &str) -> bool {
 }
 
 impl Targets {
-    pub(crate) fn of(task: &Task) -> Result<Self, Stop> {
+    /// Those that a job may reach.
+    pub fn of(task: &Task) -> Result<Self, Stop> {
         let lacks = || {
             Stop::Retry(
                 "its owner lacks the permission Alter on the cluster, which connectors need".to_owned(),
@@ -30,7 +31,7 @@ impl Targets {
     }
 
     /// Whether a host is allowed by this name, whatever addresses it has.
-    pub(crate) fn names(&self, host: &str, port: u16) -> bool {
+    pub fn names(&self, host: &str, port: u16) -> bool {
         let has = |host, port| {
             self.0.iter().any(|allowed| allowed.0.eq_ignore_ascii_case(host) && allowed.1 == port)
         };
@@ -38,7 +39,7 @@ impl Targets {
     }
 
     /// The addresses of a host that an allowed target has too. A connector connects to these, and does not resolve the name again.
-    pub(crate) fn addresses(&self, host: &str, port: u16) -> Result<Vec<SocketAddr>, Stop> {
+    pub fn addresses(&self, host: &str, port: u16) -> Result<Vec<SocketAddr>, Stop> {
         let unresolved = |host: &str, error| Stop::Retry(format!("{host} cannot be resolved: {error}"));
         let refused =
             || Stop::fail(format!("{host}:{port} is not among the ottla.sql.allowed.targets of its node"));
@@ -59,7 +60,7 @@ impl Targets {
     }
 
     /// Fails only for a target that is not allowed. One that cannot be resolved may be later.
-    pub(crate) fn check(&self, host: &str, port: u16) -> Result<(), Stop> {
+    pub fn check(&self, host: &str, port: u16) -> Result<(), Stop> {
         match self.addresses(host, port) {
             Err(refused @ Stop::Fail(_)) => Err(refused),
             Ok(_) | Err(Stop::Retry(_)) => Ok(()),

@@ -7,26 +7,26 @@
 
 use super::quoting::{HAS_IDENTITY, literal, lock_key, quote};
 use super::server::Allowed;
-use super::wal::Session;
-use crate::clock;
-use crate::stop::Stop;
+use crate::session::Session;
 use jobs::{Warning, WarningKind};
 use std::time::Duration;
+use worker_base::clock;
+use worker_base::stop::Stop;
 
 /// Whether a job can become a synchronous standby, so that the application's commits wait for it.
-pub(crate) const IS_SYNCHRONOUS: &str = "strpos(current_setting('synchronous_standby_names'), '*') > 0";
+pub const IS_SYNCHRONOUS: &str = "strpos(current_setting('synchronous_standby_names'), '*') > 0";
 /// Whether the event trigger fires for the application's DDL.
 const IS_ENABLED: &str =
     "EXISTS (SELECT FROM pg_event_trigger WHERE evtname = 'ottla_guard' AND evtenabled IN ('A', 'O'))";
 /// Whether it also may alter the user's publications. A managed service lets a role create it that is no superuser.
-pub(crate) const IS_GUARDED: &str = "EXISTS (SELECT FROM pg_event_trigger JOIN pg_proc p ON p.oid = evtfoid
+pub const IS_GUARDED: &str = "EXISTS (SELECT FROM pg_event_trigger JOIN pg_proc p ON p.oid = evtfoid
     WHERE evtname = 'ottla_guard' AND evtenabled IN ('A', 'O') AND pg_has_role(proowner, current_user, 'USAGE'))";
 /// A query for the statement that gives its owner that right, if it lacks it.
-pub(crate) const MISSING_GRANT: &str = "
+pub const MISSING_GRANT: &str = "
     SELECT format('GRANT %I TO %s', current_user, proowner::regrole) FROM pg_event_trigger JOIN pg_proc p ON p.oid = evtfoid
     WHERE evtname = 'ottla_guard' AND NOT pg_has_role(proowner, current_user, 'USAGE')";
 /// Whether a job would create it.
-pub(crate) const CAN_GUARD: &str = "current_setting('is_superuser')::bool AND NOT EXISTS (SELECT FROM pg_event_trigger WHERE evtname = 'ottla_guard')";
+pub const CAN_GUARD: &str = "current_setting('is_superuser')::bool AND NOT EXISTS (SELECT FROM pg_event_trigger WHERE evtname = 'ottla_guard')";
 /// The publications in which replications and `postgres-cdc` have updates.
 const IS_OWN: &str = "pubname ~ '_[0-9a-f]{16}_(updates|[0-9a-f]{8})$'";
 const TRIGGER: &str = "SELECT FROM pg_event_trigger WHERE evtname = 'ottla_guard'";
@@ -39,16 +39,16 @@ const ERROR_PAUSE: Duration = Duration::from_secs(10);
 
 /// How a job can harm its source at the moment.
 #[derive(Clone, Copy, Default)]
-pub(crate) struct Risks {
+pub struct Risks {
     /// [`IS_SYNCHRONOUS`].
-    pub(crate) is_synchronous: bool,
+    pub is_synchronous: bool,
     /// Whether the job needs the event trigger, and that is missing or disabled.
-    pub(crate) is_unguarded: bool,
+    pub is_unguarded: bool,
 }
 
 impl Risks {
     /// `option` is the one that makes the event trigger optional.
-    pub(crate) fn warnings(self, option: &str) -> impl Iterator<Item = Warning> {
+    pub fn warnings(self, option: &str) -> impl Iterator<Item = Warning> {
         let synchronous = self.is_synchronous.then(|| Warning {
             kind: WarningKind::SlowsSource,
             cause: "synchronous_standby_names of its source has *, so commits there may wait for this job"
@@ -64,9 +64,11 @@ impl Risks {
     }
 }
 
-pub(crate) const UNGUARDED: &str = "lacks a working event trigger ottla_guard, so the application's updates can fail if a migration removes a table's key";
+/// What is wrong with a source without the event trigger.
+pub const UNGUARDED: &str = "lacks a working event trigger ottla_guard, so the application's updates can fail if a migration removes a table's key";
 
-pub(crate) fn remedy(option: &str) -> String {
+/// What to do about that. `option` makes the event trigger optional.
+pub fn remedy(option: &str) -> String {
     format!(
         "run the output of `ottla job guard` there as a superuser or as a role that is granted the job's user, or accept the risk with {option} = 'optional'"
     )
@@ -198,19 +200,19 @@ fn conditional(condition: &str, statements: &str) -> String {
 }
 
 /// The statement that creates the event trigger if the user may. One that an administrator has disabled stays so.
-pub(crate) fn installation() -> String {
+pub fn installation() -> String {
     conditional(CAN_GUARD, &format!("{}COMMENT ON EVENT TRIGGER ottla_guard IS '{CREATED}'", script()))
 }
 
 /// Returns whether the event trigger fires afterwards. Each probe repeats what has failed.
-pub(crate) fn install(session: &mut Session) -> Result<bool, Stop> {
+pub fn install(session: &mut Session) -> Result<bool, Stop> {
     let [is_guarded, can_guard] =
         session.row(&format!("SELECT {IS_GUARDED}, {CAN_GUARD}"))?.unwrap_or_default();
     Ok(is_guarded == "t" || (can_guard == "t" && session.run(&installation()).is_ok()))
 }
 
 /// Drops the event trigger of a job after the last publication, if the user may.
-pub(crate) fn uninstall(session: &mut Session) {
+pub fn uninstall(session: &mut Session) {
     let is_unused = format!(
         "EXISTS ({TRIGGER} AND obj_description(oid, 'pg_event_trigger') = '{CREATED}') AND NOT EXISTS (SELECT FROM pg_publication WHERE {IS_OWN})"
     );
@@ -221,12 +223,12 @@ pub(crate) fn uninstall(session: &mut Session) {
 
 /// Locks a table ahead of `ALTER PUBLICATION`. A migration that has fired the event trigger holds the publication, and may
 /// need the table next, so the wait for the publication is far shorter than `deadlock_timeout`.
-pub(crate) fn lock(table: &str) -> String {
+pub fn lock(table: &str) -> String {
     format!("LOCK TABLE ONLY {table} IN SHARE UPDATE EXCLUSIVE MODE; SET LOCAL lock_timeout = '10ms'")
 }
 
 /// Removes the tables from a publication whose updates PostgreSQL would reject.
-pub(crate) fn unpublish(session: &mut Session, publication: &str) -> Result<(), Stop> {
+pub fn unpublish(session: &mut Session, publication: &str) -> Result<(), Stop> {
     for [_, table] in session.rows(&endangered(&format!("pubname = {}", literal(publication)), ""))? {
         let _repeated = session.run(&format!(
             "SET LOCAL lock_timeout = '1s'; {}; ALTER PUBLICATION {} DROP TABLE ONLY {table}",
@@ -239,7 +241,7 @@ pub(crate) fn unpublish(session: &mut Session, publication: &str) -> Result<(), 
 
 /// Guards the publications of a stopped job, until each is gone or has the event trigger. It keeps no connection, which would
 /// delay a smart shutdown.
-pub(crate) fn stand_by(mut publications: Vec<(Allowed, String)>) {
+pub fn stand_by(mut publications: Vec<(Allowed, String)>) {
     let is_needed = |(allowed, publication): &(Allowed, String)| {
         let mut session = Session::open(allowed, "", false)?;
         unpublish(&mut session, publication)?;
@@ -263,7 +265,7 @@ pub(crate) fn stand_by(mut publications: Vec<(Allowed, String)>) {
 mod tests {
     #[test]
     fn the_script_for_administrators_is_the_one_that_jobs_run() {
-        let file = include_str!("../../../../../examples/cdc/guard.sql");
+        let file = include_str!("../../../examples/cdc/guard.sql");
         let statements = file.split_inclusive('\n').skip_while(|line| line.starts_with("--"));
         assert!(String::from_iter(statements) == super::script(), "expected:\n{}", super::script());
     }

@@ -1,17 +1,17 @@
 //! PostgreSQL's types in SQL, and the text of its values as JSON.
 
-use crate::format::scale_of;
 use arrow::datatypes::{DataType, TimeUnit};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use formats::json_text::JsonText;
+use sql::text::scale_of;
 use sql::types;
 
 /// Writes the JSON of a value.
-pub(crate) type Write = fn(&str, &DataType, &mut Vec<u8>);
+pub type Write = fn(&str, &DataType, &mut Vec<u8>);
 
 /// A type as `format_type` writes it, without its length or precision, and those.
-pub(crate) fn split_type(name: &str) -> (String, Vec<i32>) {
+pub fn split_type(name: &str) -> (String, Vec<i32>) {
     let split = || {
         let (start, rest) = name.split_once('(').filter(|_| !name.contains('"'))?;
         let (numbers, end) = rest.split_once(')')?;
@@ -24,7 +24,7 @@ pub(crate) fn split_type(name: &str) -> (String, Vec<i32>) {
 }
 
 /// The type that holds the finite values of one of PostgreSQL.
-pub(crate) fn sql_type(name: &str) -> DataType {
+pub fn sql_type(name: &str) -> DataType {
     let (plain, numbers) = split_type(name);
     match (plain.as_str(), &numbers[..]) {
         ("boolean", _) => DataType::Boolean,
@@ -47,7 +47,7 @@ pub(crate) fn sql_type(name: &str) -> DataType {
 }
 
 /// Whether a column with a type of PostgreSQL would round a value.
-pub(super) fn is_rounded_by(value: JsonText<'_>, target: &str) -> bool {
+pub fn is_rounded_by(value: JsonText<'_>, target: &str) -> bool {
     if let Some(mut items) = value.items() {
         return items.any(|item| is_rounded_by(item, target.trim_end_matches("[]")));
     }
@@ -77,7 +77,7 @@ pub(super) fn is_rounded_by(value: JsonText<'_>, target: &str) -> bool {
 
 /// Whether other values would be equal to this one as a type.
 #[expect(clippy::wildcard_enum_match_arm, reason = "the other types reject what they cannot hold")]
-pub(super) fn is_rounded(text: &str, data_type: &DataType) -> bool {
+pub fn is_rounded(text: &str, data_type: &DataType) -> bool {
     let digits = || scale_of(text.trim_end_matches("+00"));
     let significant = |text: &str| {
         text.split(['e', 'E']).next().unwrap_or_default().replace(['.', '-'], "").trim_matches('0').to_owned()
@@ -112,12 +112,12 @@ pub(super) fn is_rounded(text: &str, data_type: &DataType) -> bool {
 }
 
 /// Writes text that the decoder rejects, and shows in the cause of the dead letter.
-pub(super) fn write_misfit(why: &str, text: &str, out: &mut Vec<u8>) {
+pub fn write_misfit(why: &str, text: &str, out: &mut Vec<u8>) {
     out.extend(serde_json::json!(format!("{why}: {text}")).to_string().bytes());
 }
 
 /// A value that does not fit its type stays text, and the decoder rejects its row.
-pub(crate) fn write(text: &str, data_type: &DataType, out: &mut Vec<u8>) {
+pub fn write(text: &str, data_type: &DataType, out: &mut Vec<u8>) {
     if data_type.is_temporal() && text.ends_with(" BC") {
         return write_misfit("before the year 1", text, out);
     }
@@ -152,7 +152,7 @@ fn is_money(text: &str) -> bool {
 }
 
 /// The JSON of an array such as `{1,NULL,"a b"}`, which may follow its bounds.
-pub(crate) fn array(text: &str, data_type: &DataType, write: Write) -> Option<Vec<u8>> {
+pub fn array(text: &str, data_type: &DataType, write: Write) -> Option<Vec<u8>> {
     // The elements of box[] have commas without quotes.
     if text.contains("),(") && text.chars().all(|c| c.is_ascii_digit() || "{}(),;.+-eNUL".contains(c)) {
         return None;

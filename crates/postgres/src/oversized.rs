@@ -2,10 +2,10 @@
 
 use super::quoting::{literal, quote_all};
 use super::server::Allowed;
-use super::wal::Session;
-use crate::clock;
-use crate::stop::Stop;
+use crate::session::Session;
 use std::time::Duration;
+use worker_base::clock;
+use worker_base::stop::Stop;
 
 /// In the error of pg_walstream for a message above its limit.
 pub(crate) const OVERSIZED: &str = "exceeds maximum";
