@@ -123,8 +123,11 @@ impl Aggregator {
     /// Whether [`Self::convert`] takes the accumulators of another.
     pub(crate) fn can_convert(&self, old: &Self) -> bool {
         let (from, to) = (&old.argument, &self.argument);
-        let is_wider = from.is_numeric()
-            && (to.is_floating() || (to.is_numeric() && !from.is_floating() && scale(to) >= scale(from)));
+        // A column of text gets another type only if it has had no value.
+        let is_wider = (*from == DataType::Utf8 && to.is_numeric())
+            || (from.is_numeric()
+                && (to.is_floating()
+                    || (to.is_numeric() && !from.is_floating() && scale(to) >= scale(from))));
         self.is_like(old)
             || (self.function == old.function
                 && !self.has_occurrences()

@@ -72,7 +72,8 @@ pub struct Job {
 pub struct Output {
     /// Its columns, as a `CREATE TABLE` statement.
     pub declaration: String,
-    job: String,
+    /// The name of that job.
+    pub job: String,
     node: Option<i32>,
 }
 
@@ -168,11 +169,22 @@ fn explained(error: CallError) -> AdminError {
 /// # Errors
 /// If no broker responds.
 pub async fn outputs<T: Transport>(admin: &Admin<T>) -> Result<BTreeMap<String, Output>, AdminError> {
+    outputs_of(admin, None).await
+}
+
+/// The same for the job with a name, or for all.
+///
+/// # Errors
+/// If no broker responds.
+pub async fn outputs_of<T: Transport>(
+    admin: &Admin<T>,
+    job: Option<&str>,
+) -> Result<BTreeMap<String, Output>, AdminError> {
     let output = |DescribedSqlJob { name, output, declaration, node_id, .. }| {
         let (declaration, node) = (declaration?.to_string(), (node_id >= 0).then_some(node_id));
         Some((output.to_string(), Output { declaration, job: name.to_string(), node }))
     };
-    match ask(admin, Target::Any, None).await {
+    match ask(admin, Target::Any, job).await {
         Err(CallError::UnsupportedVersion { .. }) => Ok(BTreeMap::new()),
         jobs => Ok(jobs?.into_iter().filter_map(output).collect()),
     }
@@ -221,8 +233,11 @@ pub async fn find_keys<T: Transport>(
 pub async fn describe<T: Transport>(admin: &Admin<T>, name: Option<&str>) -> Result<Vec<Job>, AdminError> {
     let mut jobs = ask(admin, Target::Any, name).await.map_err(explained)?;
     jobs.retain(|job| job.definition.is_some());
-    let nodes: BTreeSet<i32> =
-        jobs.iter().filter(|job| job.node_id >= 0 && job.status.is_none()).map(|job| job.node_id).collect();
+    let nodes: BTreeSet<i32> = jobs
+        .iter()
+        .filter(|job| job.node_id >= 0 && reported(job).is_none())
+        .map(|job| job.node_id)
+        .collect();
     let mut reports = BTreeMap::new();
     if !nodes.is_empty() {
         // Brokers are reached by id only once the metadata is known.
@@ -238,8 +253,8 @@ pub async fn describe<T: Transport>(admin: &Admin<T>, name: Option<&str>) -> Res
         let status = match own {
             Some(Err(error)) => Status::default()
                 .stopped(State::Unknown, Some(format!("broker {} does not respond: {error}", job.node_id))),
-            Some(Ok(own)) => status(&job, own.and_then(|own| own.status.as_deref())),
-            None => status(&job, job.status.as_deref()),
+            Some(Ok(own)) => status(&job, own.and_then(reported)),
+            None => status(&job, reported(&job)),
         };
         Job {
             name: job.name.to_string(),
@@ -255,6 +270,11 @@ pub async fn describe<T: Transport>(admin: &Admin<T>, name: Option<&str>) -> Res
         }
     };
     Ok(jobs.into_iter().map(described).collect())
+}
+
+/// The JSON of a job's status, if the broker that has responded runs it.
+fn reported(job: &DescribedSqlJob) -> Option<&str> {
+    job.status.as_deref().or_else(|| str::from_utf8(&job.long_status).ok().filter(|json| !json.is_empty()))
 }
 
 fn status(job: &DescribedSqlJob, reported: Option<&str>) -> Status {

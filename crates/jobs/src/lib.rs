@@ -15,6 +15,7 @@ mod upstream;
 
 pub use admin::{
     Action, Job, Output, alter, captured_outputs, delete, describe, describe_one, find_keys, outputs,
+    outputs_of,
 };
 pub use command::{Command, Operation, Receipt};
 pub use status::{Blocked, Position, Slot, State, Status, Warning, WarningKind};

@@ -31,11 +31,13 @@ pub enum Topic {
         format: Format,
         /// The id of its newest Avro schema.
         reader_id: Option<i32>,
+        /// See [`Table::untyped`](crate::Table::untyped).
+        untyped: Vec<Vec<String>>,
     },
     /// A [declaration](crate::Table::declaration).
     Declared(String),
-    /// The declaration and the Avro schema that a job reads a topic with. Later records may contradict them.
-    Pinned(String, Option<i32>),
+    /// The declaration, the Avro schema and the untyped fields that a job reads a topic with. Later records may contradict them.
+    Pinned(String, Option<i32>, Vec<Vec<String>>),
 }
 
 /// How long a query runs.

@@ -42,12 +42,15 @@ pub struct Definition {
     /// Whether it is a [`Replication`](crate::Replication), which has no plan. From `ottla.version` 10 on.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_replication: bool,
-    /// Counts the changes after which it writes all rows again from its state. From `ottla.version` 17 on, like the next field.
+    /// Counts the changes after which it writes all rows again from its state. From `ottla.version` 17 on, like the next fields.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub edition: Option<u32>,
     /// The `topics` before they were last widened. The state may still have their types.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub narrower: Option<BTreeMap<String, String>>,
+    /// The [untyped](crate::Table::untyped) fields of its `topics`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub untyped: BTreeMap<String, Vec<Vec<String>>>,
 }
 
 impl Definition {
@@ -116,9 +119,8 @@ impl Catalog for Definition {
     }
 
     fn topic(&self, name: &str) -> Result<Option<Topic>> {
-        Ok(self
-            .topics
-            .get(name)
-            .map(|declaration| Topic::Pinned(declaration.clone(), self.readers.get(name).copied())))
+        let (reader_id, untyped) = (self.readers.get(name).copied(), self.untyped.get(name).cloned());
+        let declaration = self.topics.get(name).cloned();
+        Ok(declaration.map(|text| Topic::Pinned(text, reader_id, untyped.unwrap_or_default())))
     }
 }

@@ -202,6 +202,8 @@ pub struct Table {
     pub start: Start,
     /// `scan.bounded.mode` is `latest-offset`: a query that follows its input ends all the same.
     pub is_bounded: bool,
+    /// The inferred fields that have only been null or empty, each as the names that lead to it. Their types are a stand-in.
+    pub untyped: Vec<Vec<String>>,
     /// The fields of the values, then the hidden columns, and then the metadata of change events.
     pub(crate) schema: SchemaRef,
     pub(crate) field_count: usize,
@@ -252,6 +254,7 @@ impl Table {
             start: Start::Earliest,
             field_count: schema.fields().len() - Hidden::ALL.len(),
             is_bounded: false,
+            untyped: Vec::new(),
             schema,
         }
     }

@@ -2,7 +2,7 @@
 
 use crate::cluster::Cluster;
 use crate::format::Schemas;
-use crate::format::{Payload, infer};
+use crate::format::{Payload, infer, untyped};
 use crate::parent::Parent;
 use crate::replicated;
 use crate::source::{Extent, File, Reader, Record, Topic, start_offsets};
@@ -150,8 +150,10 @@ impl Catalog for Tables<'_> {
             Format::Json
         };
         let reader_id = infer::reader_id(&sample, name, &self.schemas);
+        let seen = infer::seen(sample.iter(), reader_id, &self.schemas);
         Ok(Some(sql::Topic::Inferred {
-            columns: infer::columns(&sample, reader_id, &self.schemas),
+            untyped: untyped::among(&seen),
+            columns: infer::settled(seen),
             is_compacted,
             format,
             reader_id,

@@ -147,6 +147,9 @@ impl Manager<'_> {
             ..request(&name, &job, &secrets)?
         };
         self.check_kept_secrets(&secrets, &request, old.as_ref())?;
+        if old.is_none() && self.rebuilds && !keeps_old_rows && !job.creates_target {
+            replacement::check_first_build(self.cluster, &job)?;
+        }
         let done = match &old {
             None => self.check_twins(&name, &definition, &request.output).map(|()| "created")?,
             Some(old) if if_exists == IfExists::Keep => {
@@ -342,6 +345,7 @@ impl Manager<'_> {
             return Ok(());
         }
         definition.format = Some(2);
+        definition.untyped.clear();
         self.require_level(jobs::LEVEL_MIN, "a job")?;
         for (key, value) in options {
             let has = |parameter: &str| key == "url" && value.contains(parameter);

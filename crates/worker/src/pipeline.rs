@@ -275,7 +275,7 @@ impl<'a> Pipeline<'a> {
         };
         let decoded = decoded.map_or_else(|| input.decoder.changes(records, self.schemas), Ok);
         if let Some(widener) = &mut self.widener {
-            widener.check(input, (records, decoded.is_ok()), self.schemas)?;
+            widener.check(input, (records, decoded.as_ref().ok()), self.schemas)?;
         }
         let reason = if decoded.is_err() { Reason::of_undecodable(&input.table) } else { Reason::Invalid };
         let misfits =

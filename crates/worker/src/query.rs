@@ -59,13 +59,16 @@ pub(crate) fn run(
     loop {
         let (parts, mut next) = ((take(&mut query.dataflow), take(&mut query.sources)), None);
         let propose = |table: &Table, wider: Table| {
+            if wider.fields() == table.fields() {
+                return Ok(());
+            }
             // The order in which partitions are read must not decide that of the columns.
             let mut columns = Vec::from_iter(wider.fields().iter().map(|field| Field::clone(field)));
             columns[sampled[&table.name]..].sort_by(|a, b| a.name().cmp(b.name()));
-            let Ok(new) = session.plan_again(&query, table.with_columns(columns), tables, mode) else {
+            let Ok(new) = session.plan_again(&query, wider.with_columns(columns), tables, mode) else {
                 return Ok(());
             };
-            if new.computes_with_more_text(&query)? {
+            if new.parses_more_text(&query)? {
                 return Ok(());
             }
             next = Some(new);

@@ -21,6 +21,24 @@ pub(crate) fn has_results(cluster: &Cluster, job: &jobs::Job) -> Result<bool, St
     Ok(job.is_connector || (cluster.find(&job.output)?.is_some() && cluster.has_records(&job.output)?))
 }
 
+/// A job that does not exist yet cannot tell its earlier rows from those of others, so `--rebuild` would remove none.
+pub(crate) fn check_first_build(cluster: &Cluster, Job { target, .. }: &Job) -> Result<(), Stop> {
+    let topic = &target.topic;
+    if !target.connector.is_topic() || cluster.find(topic)?.is_none() || !cluster.has_records(topic)? {
+        return Ok(());
+    }
+    if cluster
+        .ask(async |admin| jobs::describe(admin, None).await)?
+        .iter()
+        .any(|other| other.output == *topic)
+    {
+        return Ok(());
+    }
+    Err(Stop::fail(format!(
+        "there is no job to rebuild, so the rows that {topic} has would stay: delete the topic first, or add to them without --rebuild"
+    )))
+}
+
 /// A job has widened its inferred columns by all that it has read, so they hold over a new sample if the query is valid with them.
 pub(crate) fn keep_columns(new: &mut Definition, before: &Definition) {
     let kind = |name: &str, of: &Definition| {
@@ -32,6 +50,8 @@ pub(crate) fn keep_columns(new: &mut Definition, before: &Definition) {
     let mut kept = new.clone();
     for (name, columns) in before.topics.iter().filter(|(name, _)| is_alike(name)) {
         kept.topics.insert(name.clone(), columns.clone());
+        kept.untyped.remove(name);
+        kept.untyped.extend(before.untyped.get(name).map(|fields| (name.clone(), fields.clone())));
         kept.readers.extend(before.readers.get(name).map(|id| (name.clone(), *id)));
     }
     if kept.plan(&Secrets::new()).is_ok() {
@@ -111,7 +131,9 @@ impl Replacement<'_> {
                 } else {
                     format!("the rows of the job {name} that the new result lacks stay in the target")
                 },
-                format!("pause the job, empty the target, and put {KEEP} before the statement"),
+                format!(
+                    "pause the job, empty the target, run the statement with {KEEP} before it, and resume the job"
+                ),
             ),
         };
         if !self.keeps_old_rows {

@@ -1,11 +1,13 @@
 //! Notices the records that contradict the inferred columns of a table, and proposes wider ones.
 
-use crate::format::Schemas;
-use crate::format::infer::Mismatch;
+use crate::format::infer::{self, Mismatch};
+use crate::format::{Schemas, untyped};
 use crate::inputs::Input;
 use crate::record::Record;
 use crate::stop::Stop;
+use dataflow::Changes;
 use sql::Table;
+use std::collections::BTreeMap;
 
 /// Gets a table, and the same with wider columns. It stops the query or the job if that has to use them.
 pub(crate) type Proposal<'a> = Box<dyn FnMut(&Table, Table) -> Result<(), Stop> + 'a>;
@@ -17,27 +19,41 @@ pub(crate) struct Widener<'a> {
     propose: Proposal<'a>,
     /// As declarations.
     declined: Vec<String>,
+    /// The fields that are still untyped, for each table in which some have got a value.
+    untyped: BTreeMap<String, Vec<Vec<String>>>,
 }
 
 impl<'a> Widener<'a> {
     pub(crate) fn new(propose: Proposal<'a>) -> Self {
-        Self { propose, declined: Vec::new() }
+        Self { propose, declined: Vec::new(), untyped: BTreeMap::new() }
     }
 
     /// Checks records that were just decoded, before they have any effect.
     pub(crate) fn check(
         &mut self,
         Input { table, decoder, .. }: &Input,
-        (records, is_decoded): (&[Record], bool),
+        (records, decoded): (&[Record], Option<&Changes>),
         schemas: &Schemas<'_>,
     ) -> Result<(), Stop> {
-        let mismatch = match (is_decoded, decoder.take_omission()) {
-            _ if table.is_declared || table.envelope().is_some() => return Ok(()),
-            (false, _) => Mismatch::Undecodable,
-            (true, true) => Mismatch::Lossy,
-            (true, false) => return Ok(()),
+        if table.is_declared || table.envelope().is_some() {
+            return Ok(());
+        }
+        let open = self.untyped.get(&table.name).unwrap_or(&table.untyped);
+        if decoded.is_some_and(|changes| open.iter().any(|path| untyped::has_value(&changes.rows, path))) {
+            let mut known = table.clone();
+            known.untyped.clone_from(open);
+            let typed = untyped::typed(&known, &decoder.seen(records, schemas));
+            self.untyped.insert(table.name.clone(), typed.untyped.clone());
+            (self.propose)(table, typed)?;
+        }
+        let mismatch = match (decoded, decoder.take_omission()) {
+            (None, _) => Mismatch::Undecodable,
+            (Some(_), true) => Mismatch::Lossy,
+            (Some(_), false) => return Ok(()),
         };
-        let wider = table.with_columns(decoder.widened(records, schemas, mismatch));
+        let seen = decoder.seen(records, schemas);
+        let mut wider = table.with_columns(infer::widened(table.fields(), &seen, mismatch));
+        wider.untyped.extend(untyped::gained(table.fields(), wider.fields(), &seen));
         let declaration = wider.declaration();
         if wider.fields() == table.fields() || self.declined.contains(&declaration) {
             return Ok(());

@@ -61,16 +61,12 @@ fn a_query_gets_the_fields_that_the_sample_lacks() {
 }
 
 #[test]
-fn a_type_widens_unless_the_query_would_compute_with_text() {
+fn a_type_widens_unless_the_query_would_convert_text() {
     let file = "{\"a\":1,\"id\":1,\"m\":1}\n{\"m\":\"-\"}\n".repeat(600) + r#"{"a":1.5,"id":"x","late":3}"#;
     assert_eq!(rows(&file, "SELECT SUM(a), MAX(a / 2) FROM t"), "[601.5,0.75]");
     assert_eq!(rows(&file, "SELECT id, COUNT(*) FROM t GROUP BY id"), r#"["1",600] [null,600] ["x",1]"#);
-    for sql in [
-        "SELECT SUM(id) FROM t",
-        "SELECT MAX(id) FROM t",
-        "SELECT a FROM t WHERE id > 0",
-        "SELECT late FROM t",
-    ] {
+    assert_eq!(rows(&file, "SELECT MAX(id) FROM t"), r#"["x"]"#);
+    for sql in ["SELECT SUM(id) FROM t", "SELECT a FROM t WHERE id > 0", "SELECT late FROM t"] {
         assert!(error(&file, sql).contains("inferred from a sample"), "{sql}");
     }
     let warnings = |sql| of_kind(&run(&file, sql), "warning").join(" ");
@@ -122,10 +118,7 @@ fn the_statement_of_a_job_prints_its_result() {
 fn numbers_after_the_sample_do_not_change_silently() {
     let file = "{\"none\":null,\"r\":{\"list\":[]},\"big\":123456789012345678901}\n".repeat(1_000)
         + r#"{"none":9,"r":{"list":[-1]},"big":1.5}"#;
-    for (expression, field) in [("`none`", "none"), ("r.list[1]", "list")] {
-        let events = run(&file, &format!("SELECT MAX({expression}) FROM t"));
-        assert!(of_kind(&events, "warning")[0].contains(&format!("`{field}` has numbers")), "{events:?}");
-    }
+    assert_eq!(rows(&file, "SELECT MAX(`none`), MAX(r.list[1]) FROM t"), "[9,-1]");
     assert_eq!(rows(&file, "SELECT MIN(big) FROM t"), "[1.5]");
     assert_eq!(rows(&file, "CREATE TABLE t (big DECIMAL(38, 0)); SELECT MIN(big) FROM t"), "[2]");
 }

@@ -71,6 +71,9 @@ class AccessTest(ReplicationCase):
         self.assert_follows()
         self.on(self.source, "CREATE TABLE later (id int PRIMARY KEY); INSERT INTO later VALUES (1)")
         self.shows("running", "ADD TABLE")
+        self.on(self.source, "CREATE TABLE keyless (n int)")
+        self.shows("running", "REPLICA IDENTITY FULL; GRANT SELECT")
+        self.on(self.source, "DROP TABLE keyless")
         self.source.sql(f"{add}.later")
         # A change between the two statements is not published.
         self.source.sql(f"{add.replace(' ADD ', ' DROP ')}.t; UPDATE {self.name}.t SET n = 9; {add}.t")

@@ -71,9 +71,10 @@ fn described(cx: &ViewContext<'_>, job: SqlJob, output: DescribedSqlJob) -> Desc
     let may_change = job.owner.principal == cx.caller.principal.to_string()
         || cx.access::<AlterSqlJob>().silent().cluster().is_ok();
     let has_postgres = job.inputs.iter().chain([&job.output]).any(|place| place.contains("postgresql://"));
-    let status = cx.sql_jobs.get(&job.name);
-    let status = status.map(|status| if may_change { status } else { without_row(status, has_postgres) });
+    let shown = |status| if may_change { status } else { without_row(status, has_postgres) };
+    let mut status = cx.sql_jobs.get(&job.name).map(shown);
     let has_state_topic = job.state_topic(&cx.view.image).is_some();
+    let long_status = status.take_if(|status| status.len() > wire::limits::STRING_BYTES_MAX);
     DescribedSqlJob {
         definition: Some(job.definition.into()),
         owner: job.owner.principal.into(),
@@ -82,6 +83,7 @@ fn described(cx: &ViewContext<'_>, job: SqlJob, output: DescribedSqlJob) -> Desc
         is_paused: job.is_paused,
         has_state_topic,
         status: status.map(Into::into),
+        long_status: long_status.unwrap_or_default().into(),
         ..output
     }
 }

@@ -18,6 +18,7 @@ pub(crate) async fn run(connect: &Connect, job: &Job, operation: Operation) -> D
         return Err(Failure::failed(format!("job {name} is paused: ottla job resume {name}")));
     }
     let id = crate::clock::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos().to_string();
+    let is_cutover = matches!(operation, Operation::Cutover { .. });
     let definition = serde_json::json!(Command { id: id.clone(), operation }).to_string().into();
     jobs::alter(
         &admin,
@@ -30,13 +31,13 @@ pub(crate) async fn run(connect: &Connect, job: &Job, operation: Operation) -> D
         sleep(POLL).await;
         let Job { status, revision, .. } = jobs::describe_one(&admin, name).await?;
         if let Some(receipt) = status.receipt.filter(|receipt| receipt.id == id) {
-            if receipt.script.is_empty() {
+            if receipt.script.is_empty() && !is_cutover {
                 say(&visible(&receipt.summary))?;
             } else {
                 // The output is a script, so the summary is a comment. The body of a function may have tabs.
                 let line = |line: &str| Vec::from_iter(line.split('\t').map(visible)).join("\t");
                 let lines = Vec::from_iter(receipt.script.lines().map(line));
-                say(&format!("-- {}\n{}", visible(&receipt.summary), lines.join("\n")))?;
+                say(format!("-- {}\n{}", visible(&receipt.summary), lines.join("\n")).trim_end())?;
             }
             let Some((last, others)) = receipt.problems.split_last() else { return Ok(()) };
             others.iter().for_each(|problem| note(&format!("error: {}", visible(problem))));
@@ -52,8 +53,17 @@ pub(crate) async fn run(connect: &Connect, job: &Job, operation: Operation) -> D
             active_at = Instant::now();
         } else if has_failed || active_at.elapsed() > connect.patience().max(PATIENCE) {
             let detail = visible(&status.detail.unwrap_or_default());
+            let outcome = if is_cutover {
+                // Any change of the job withdraws its command, which must not set sequences later.
+                let request =
+                    AlterSqlJobRequest { name: name.as_str().into(), ..AlterSqlJobRequest::default() };
+                jobs::alter(&admin, Action::Resume, request).await?;
+                "withdrawn"
+            } else {
+                "stored but not done"
+            };
             return Err(Failure::failed(format!(
-                "the command is stored but not done, because job {name} is {}: {detail}",
+                "the command is {outcome}, because job {name} is {}: {detail}",
                 status.state.name()
             )));
         }

@@ -275,7 +275,7 @@ fn a_job_keeps_headers_and_follows_json_that_outgrows_its_sample() {
     assert_eq!(node.records("copied", "%h"), "traceparent=00-1");
     node.say("produce p", "{\"price\":9.99}\n{\"price\":1,\"coupon\":9,\"country\":\"DE\"}\n");
     node.shows("SELECT price, country FROM copied", "10.0, 9.99, 1.0,DE");
-    node.warns("copied", "schema-change", "`coupon` has numbers");
+    assert_eq!(node.query("SELECT SUM(coupon) FROM copied"), "9");
 }
 
 #[test]

@@ -14,6 +14,7 @@ fn by_record_key(query: &str) -> Job {
     job.edit(|definition| {
         (definition["relations"], definition["topics"]) = (json!([]), json!({ "t": table }));
     });
+    job.node.say("config set --topic t cleanup.policy=compact", "");
     job.task.level = 16;
     job
 }

@@ -9,6 +9,7 @@ mod faults;
 mod files;
 mod formats;
 mod http;
+mod inputs;
 mod jobs;
 mod keys;
 mod lookups;

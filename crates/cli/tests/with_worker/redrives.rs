@@ -60,3 +60,23 @@ fn a_rebuild_has_counted_the_dead_letters_before_it() {
     assert_eq!(redrive(&node, &[]).0, 0);
     assert_eq!(node.query("SELECT * FROM parts"), "6");
 }
+
+#[test]
+fn a_redrive_does_not_overwrite_the_result_of_a_later_record() {
+    let node = Node::new(&[]);
+    node.say("produce t", "{\"k\":\"a\",\"n\":0}\n{\"k\":\"a\",\"n\":3}\n");
+    let latest = "SELECT k, 8 / DIVISOR AS part FROM t";
+    let jobs = [
+        ("keyed", format!("(PRIMARY KEY (k) NOT ENFORCED) AS {latest}")),
+        ("last", format!("AS SELECT k, LAST_VALUE(part) AS part FROM ({latest}) GROUP BY k")),
+    ];
+    for (name, definition) in jobs {
+        let job =
+            |divisor| format!("CREATE OR REPLACE TABLE `{name}` {}", definition.replace("DIVISOR", divisor));
+        node.start(&job("n"));
+        let (exit, _, said) = run(&mut node.command(&["redrive", &format!("sql.{name}")]), "");
+        assert!(exit == 1 && said.contains("could overwrite the results of later ones"), "{said}");
+        assert_eq!(node.script(&job("(n + 1)"), &["--rebuild", "--wait"]).0, 0);
+        assert_eq!(node.query(&format!("SELECT * FROM `{name}`")), "a,2");
+    }
+}

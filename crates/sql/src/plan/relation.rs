@@ -75,18 +75,19 @@ impl Planner<'_> {
         }
         let table = match self.catalog.topic(name)? {
             None => return Ok(None),
-            Some(Topic::Inferred { columns, is_compacted, format, reader_id }) => {
+            Some(Topic::Inferred { columns, is_compacted, format, reader_id, untyped }) => {
                 let connector = if is_compacted { Connector::UpsertKafka } else { Connector::Kafka };
                 Table {
                     connector,
+                    untyped,
                     value: Encoding { format, reader_id, ..Encoding::default() },
                     ..Table::new(name, columns, false)
                 }
             }
             Some(Topic::Declared(declaration)) => published(name, &declaration)?,
-            Some(Topic::Pinned(declaration, reader_id)) => {
+            Some(Topic::Pinned(declaration, reader_id, untyped)) => {
                 let mut table = published(name, &declaration)?;
-                (table.is_declared, table.value.reader_id) = (false, reader_id);
+                (table.is_declared, table.value.reader_id, table.untyped) = (false, reader_id, untyped);
                 table
             }
         };

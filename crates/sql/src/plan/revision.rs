@@ -1,5 +1,6 @@
 //! What a job can keep when its query or the types of its inferred columns change.
 
+use super::step::{Action, Step};
 use super::{Job, Key, Query};
 use crate::encoding::Format;
 use crate::functions::ITEM;
@@ -12,6 +13,8 @@ use datafusion_expr::{Expr, ExprSchemable as _, LogicalPlan};
 
 /// The functions that take values of any type, and only count them or pass them on.
 const NEUTRAL: [&str; 6] = ["COUNT", "FIRST_VALUE", "LAST_VALUE", "ARRAY_AGG", "ROW", ITEM];
+/// The aggregates whose result depends on the order of their values.
+const ORDERED: [&str; 3] = ["FIRST_VALUE", "LAST_VALUE", "ARRAY_AGG"];
 /// Those whose result for a number has the same value in a wider type. That of `/` and `AVG` does not.
 const EXACT: [&str; 16] = [
     "+", "-", "*", "NEGATE", "ABS", "=", "<>", "<", "<=", ">", ">=", "GREATEST", "LEAST", "SUM", "MIN", "MAX",
@@ -34,16 +37,20 @@ struct Computation {
 }
 
 impl Query {
-    /// Whether it computes with text where the same query with narrower columns has had numbers or other values.
+    /// Whether it converts text where the same query with narrower columns has had numbers or other values. The text that
+    /// has made a column wider would then be a bad record all the same.
     ///
     /// # Errors
     /// If a plan is inconsistent.
-    pub fn computes_with_more_text(&self, narrower: &Self) -> Result<bool> {
-        let count = |query: &Self| -> Result<usize> {
-            let arguments = computations(&query.plan)?.into_iter().flat_map(|call| call.arguments);
-            Ok(arguments.filter(|argument| *argument == DataType::Utf8).count())
-        };
-        Ok(count(self)? > count(narrower)?)
+    pub fn parses_more_text(&self, narrower: &Self) -> Result<bool> {
+        let is_cast = |call: &Computation| call.name.contains("CAST AS ");
+        Ok(self.count_texts(is_cast)? > narrower.count_texts(is_cast)?)
+    }
+
+    /// The number of the arguments of some calls that are text.
+    fn count_texts(&self, counts: impl Fn(&Computation) -> bool) -> Result<usize> {
+        let arguments = computations(&self.plan)?.into_iter().filter(counts).flat_map(|call| call.arguments);
+        Ok(arguments.filter(|argument| *argument == DataType::Utf8).count())
     }
 }
 
@@ -117,6 +124,15 @@ impl Job {
             && self.target.envelope().is_none()
     }
 
+    /// Whether its result can depend on the order of its records, so that none can be added later.
+    ///
+    /// # Errors
+    /// If a plan is inconsistent.
+    pub fn depends_on_order(&self) -> Result<bool> {
+        let keeps_latest = self.key != Key::None || self.target.connector == Connector::UpsertKafka;
+        Ok((keeps_latest && !self.query.is_updating) || self.query.plan.exists(follows_order)?)
+    }
+
     /// How it takes over from the same statement with narrower columns. `None` if the state or the rows of that would be wrong.
     ///
     /// # Errors
@@ -128,12 +144,37 @@ impl Job {
         let names_fields =
             [Format::Json, Format::JsonSchema, Format::Avro].contains(&self.target.value.format);
         let is_possible = own.layout.len() == old.layout.len()
+            && own.count_texts(|_| true)? <= old.count_texts(|_| true)?
             && own.dataflow.count_convertible(&old.dataflow) == changed
             && (!restates || (self.can_restate() && unrestated(&own.plan)? == unrestated(&old.plan)?))
             && (names_fields || self.target.fields() == narrower.target.fields())
             && self.target.key_fields() == narrower.target.key_fields();
         Ok(is_possible.then_some(Widening { converts: changed > 0, restates }))
     }
+}
+
+fn follows_order(plan: &LogicalPlan) -> datafusion_common::Result<bool> {
+    if let LogicalPlan::Aggregate(aggregate) = plan {
+        let is_ordered = |part: &Expr| {
+            Ok(matches!(part, Expr::AggregateFunction(call) if ORDERED.contains(&call.func.name())))
+        };
+        return aggregate.aggr_expr.iter().try_fold(false, |any, call| Ok(any || call.exists(is_ordered)?));
+    }
+    let Some(Step { action, input, expressions, .. }) = Step::of(plan) else { return Ok(false) };
+    let is_time =
+        |key: &Expr| key.get_type(input.schema()).is_ok_and(|of| matches!(of, DataType::Timestamp(..)));
+    Ok(match action {
+        Action::Rank { order, .. } => {
+            order.is_empty() || expressions.iter().rev().take(order.len()).any(is_time)
+        }
+        Action::Versions | Action::Over { .. } | Action::Match(..) => true,
+        Action::Watermark
+        | Action::Windows(_)
+        | Action::Session(_)
+        | Action::Unnest
+        | Action::OuterUnnest
+        | Action::CurrentWatermark => false,
+    })
 }
 
 const fn is_projection(step: &LogicalPlan) -> bool {

@@ -302,6 +302,9 @@ impl Session {
                 .iter()
                 .filter_map(|(name, table)| Some((name.clone(), table.value.reader_id?)))
                 .collect(),
+            untyped: (planner.topics.iter().filter(|(_, table)| !table.untyped.is_empty()))
+                .map(|(name, table)| (name.clone(), table.untyped.clone()))
+                .collect(),
             ..Definition::latest()
         };
         let secrets = job.secrets().map(|(key, value)| (key, value.clone())).collect();

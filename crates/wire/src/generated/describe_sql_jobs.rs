@@ -8,6 +8,7 @@ use crate::tags::UnknownTags;
 use crate::text::Str;
 use crate::writer::Writer;
 use alloc::vec::Vec;
+use bytes::Bytes;
 use core::ops::RangeInclusive;
 
 /// The request of DescribeSqlJobs (API 20013), version 0, flexible.
@@ -109,6 +110,8 @@ pub struct DescribedSqlJob {
     pub has_state_topic: bool,
     /// `Status`, v0+, nullable.
     pub status: Option<Str>,
+    /// `LongStatus`, v0+, tag 0.
+    pub long_status: Bytes,
     /// Tagged fields of later versions.
     pub unknown_tags: UnknownTags,
 }
@@ -128,6 +131,7 @@ impl Default for DescribedSqlJob {
             node_id: -1,
             has_state_topic: false,
             status: Some(Str::EMPTY),
+            long_status: Bytes::new(),
             unknown_tags: UnknownTags::default(),
         }
     }
@@ -148,9 +152,16 @@ impl Message for DescribedSqlJob {
             node_id: r.i32()?,
             has_state_topic: r.bool()?,
             status: r.opt_string(true, true)?,
+            long_status: Bytes::new(),
             unknown_tags: UnknownTags::default(),
         };
-        r.unknown_tags(&mut m.unknown_tags)?;
+        r.tags(&mut m.unknown_tags, |r, tag| {
+            match tag {
+                0 => m.long_status = r.bytes(true)?,
+                _ => return Ok(false),
+            }
+            Ok(true)
+        })?;
         Ok(m)
     }
 
@@ -167,6 +178,9 @@ impl Message for DescribedSqlJob {
         w.i32(self.node_id);
         w.bool(self.has_state_topic);
         w.opt_string(true, self.status.as_ref());
-        w.tags(0, &self.unknown_tags).finish();
+        let t0 = !self.long_status.is_empty();
+        let mut tags = w.tags(usize::from(t0), &self.unknown_tags);
+        tags.field(t0, 0, |w| w.bytes(true, &self.long_status));
+        tags.finish();
     }
 }

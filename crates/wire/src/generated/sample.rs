@@ -2531,7 +2531,8 @@ mod describe_sql_jobs {
                 node_id: s.i32(),
                 has_state_topic: s.bool(),
                 status: s.opt(true, |s| s.string()),
-                unknown_tags: s.tags(true, 0),
+                long_status: s.bytes(),
+                unknown_tags: s.tags(true, 1),
             }
         }
     }

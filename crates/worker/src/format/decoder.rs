@@ -1,7 +1,7 @@
 //! Decodes records into the columns that a source of a query needs: those of the value, of the key, and the hidden ones.
 
 use super::columns::{self, map};
-use super::infer::{self, Mismatch};
+use super::infer;
 use super::interface::{Context, Finding, Format};
 use super::list;
 use super::raw::text;
@@ -98,17 +98,12 @@ impl Decoder {
         self.has_omitted.take()
     }
 
-    /// The columns of its inferred table, widened as far as the query needs that for some records.
-    pub(crate) fn widened(
-        &self,
-        records: &[Record],
-        schemas: &Schemas<'_>,
-        mismatch: Mismatch,
-    ) -> Vec<Field> {
+    /// The fields of some records, as far as the query needs them.
+    pub(crate) fn seen(&self, records: &[Record], schemas: &Schemas<'_>) -> Vec<Field> {
         let inserted = records.iter().filter(|record| record.is_insert && record.value.is_some());
         let mut seen = infer::seen(inserted, self.table.value.reader_id, schemas);
         seen.retain(|field| self.reads_all() || self.fields.iter().any(|own| own.name() == field.name()));
-        infer::widened(self.table.fields(), &seen, mismatch)
+        seen
     }
 
     fn reads_all(&self) -> bool {

@@ -18,13 +18,13 @@ pub(crate) fn columns(records: &[Record], reader_id: Option<i32>, schemas: &Sche
     settled(seen(records.iter(), reader_id, schemas))
 }
 
-fn settled(mut columns: Vec<Field>) -> Vec<Field> {
+pub(crate) fn settled(mut columns: Vec<Field>) -> Vec<Field> {
     columns.truncate(FIELDS_MAX);
     columns.into_iter().map(|column| Field::new(column.name(), settle(column.data_type()), true)).collect()
 }
 
 /// The same, with NULL for the types that the records leave open.
-pub(super) fn seen<'r>(
+pub(crate) fn seen<'r>(
     records: impl Iterator<Item = &'r Record>,
     reader_id: Option<i32>,
     schemas: &Schemas<'_>,

@@ -19,6 +19,7 @@ mod raw;
 mod registered;
 mod schemas;
 mod toast;
+pub(crate) mod untyped;
 
 pub(crate) use debezium::{encoded_column, key_of};
 pub(crate) use decoder::Decoder;

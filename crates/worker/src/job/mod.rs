@@ -8,6 +8,7 @@ mod load;
 mod log;
 mod migration;
 mod outbox;
+mod pinned;
 mod redrive;
 mod report;
 mod room;

@@ -44,6 +44,7 @@ impl<'a> Redrive<'a> {
         pipeline: &mut Pipeline<'_>,
         output: &mut Output,
         stored: &mut Extension,
+        depends_on_order: bool,
     ) -> Result<Option<Receipt>, Stop> {
         if self.command.operation == Operation::Dismiss {
             stored.redriven_to =
@@ -51,7 +52,8 @@ impl<'a> Redrive<'a> {
             let count = stored.warnings.dismiss();
             return Ok(Some(self.command.receipt(format!("{count} records dismissed"), &[])));
         }
-        let obstacle = match stored.redriven_to.as_mut().map(|position| self.next(position)) {
+        let obstacle = match stored.redriven_to.as_mut().filter(|_| !depends_on_order).map(|at| self.next(at))
+        {
             Some(Ok(Some(letters))) => {
                 let (before, mut count) = (output.rejected, 0);
                 let originals = Vec::from_iter(letters.into_iter().filter_map(DeadLetter::original));
@@ -75,6 +77,10 @@ impl<'a> Redrive<'a> {
                 jobs::dead_letter_topic(self.job)
             ),
             Some(Err(stop)) => format!("the job cannot read their dead letters: {}", sql::Error::from(stop)),
+            None if depends_on_order => {
+                "they could overwrite the results of later ones. Run the job's statement with --rebuild"
+                    .to_owned()
+            }
             None => format!("a redrive of records needs ottla.version {}: {FINALIZE}", jobs::REVISION_LEVEL),
         };
         let left = Some(stored.warnings.left_out()).filter(|count| *count > 0);

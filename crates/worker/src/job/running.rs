@@ -154,7 +154,11 @@ impl Running<'_> {
     /// Processes a batch of dead letters again, and returns whether all are.
     fn redrive(&mut self, next: &mut Checkpoint) -> Result<bool, Stop> {
         let Some(mut redrive) = self.redrive.take() else { return Ok(true) };
-        match (redrive.step(&mut self.pipeline, &mut self.output, &mut next.extension)?, &mut self.target) {
+        let (stored, depends_on_order) = (&mut next.extension, self.monitor.depends_on_order);
+        match (
+            redrive.step(&mut self.pipeline, &mut self.output, stored, depends_on_order)?,
+            &mut self.target,
+        ) {
             (None, _) => self.redrive = Some(redrive),
             (receipt, Target::Connector(sender)) => sender.begin(redrive.command, receipt),
             (receipt, Target::Topic(_)) => next.extension.receipt = receipt,
@@ -206,6 +210,7 @@ impl Running<'_> {
         let (now, is_finished) = (clock::now(), self.streams.is_finished());
         if self.cycle.read > 0 {
             self.monitor.drift.check(self.cluster)?;
+            self.monitor.pinned.check(self.cluster)?;
         }
         let mut next = Checkpoint { topics: self.streams.progress.clone(), ..self.checkpoint.clone() };
         let has_work = self.cycle.migration.step(&mut self.pipeline, &mut self.output, &mut next)?
@@ -444,6 +449,7 @@ impl Running<'_> {
         }
         if self.streams.outage().is_none() {
             self.monitor.drift.refresh(self.cluster)?;
+            self.monitor.pinned.refresh(self.cluster)?;
         }
         self.group.show(self.cluster, &self.reporter.status.positions);
         room::require(&self.log.store, self.task, self.cluster, &mut self.reporter)

@@ -1,6 +1,7 @@
 //! Derives the status of a job from its checkpoint and its inputs.
 
 use super::checkpoint::Checkpoint;
+use super::pinned::Pinned;
 use super::report::Reporter;
 use super::{migration, warnings};
 use crate::chain::Chain;
@@ -25,6 +26,8 @@ const HELD_MAX: Duration = Duration::from_secs(30);
 pub(super) struct Monitor {
     pub(super) chain: Chain,
     pub(super) drift: Drift,
+    pub(super) pinned: Pinned,
+    pub(super) depends_on_order: bool,
     name: String,
     /// Why its connector waits.
     pub(super) obstacle: Option<String>,
@@ -53,6 +56,8 @@ impl Monitor {
         Self {
             chain: Chain::default(),
             drift: Drift::new(job),
+            pinned: Pinned::new(job),
+            depends_on_order: job.depends_on_order().unwrap_or(true),
             name: name.to_owned(),
             obstacle: None,
             definition,

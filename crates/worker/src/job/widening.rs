@@ -25,15 +25,24 @@ impl JobWidener<'_> {
     /// Returns only if the query cannot use the wider columns. Then a value that does not fit is a bad record.
     pub(super) fn widen(&self, table: &Table, inferred: Table) -> Result<(), Stop> {
         let wider = self.declared_by_writer(table)?.unwrap_or(inferred);
-        let mut definition = self.definition.clone();
+        let (old, mut definition) = (self.definition.plan(&self.secrets)?, self.definition.clone());
         definition.topics.insert(wider.name.clone(), wider.pinned());
-        let old = self.definition.plan(&self.secrets)?;
-        let Some(new) = definition.plan(&self.secrets).ok().filter(|_| definition != self.definition) else {
-            return Ok(());
-        };
-        if new.query.computes_with_more_text(&old.query)? {
-            return Ok(());
+        if self.task.level >= REVISION_LEVEL {
+            definition.untyped.insert(wider.name.clone(), wider.untyped.clone());
+            definition.untyped.retain(|_, fields| !fields.is_empty());
         }
+        let new = match definition.plan(&self.secrets) {
+            _ if definition == self.definition => return Ok(()),
+            Ok(new) if !new.query.parses_more_text(&old.query)? => new,
+            // A field that has had a value keeps its stand-in type for good.
+            Ok(_) | Err(_) => {
+                definition = self.definition.clone();
+                if let Some(fields) = definition.untyped.get_mut(&wider.name) {
+                    fields.retain(|path| wider.untyped.contains(path));
+                }
+                return if definition == self.definition { Ok(()) } else { self.replace(&old, &definition) };
+            }
+        };
         // The state has the latest record of each key. One that was rejected would be retracted although it has never counted.
         let may_retract_rejected = self.has_rejected && table.is_updating() && old.is_stateful();
         let Some(Widening { converts, restates }) = new.widening(&old)?.filter(|_| !may_retract_rejected)
@@ -60,8 +69,7 @@ impl JobWidener<'_> {
         if restates {
             definition.restate();
         }
-        self.replace(&new, &definition)?;
-        Err(Stop::Retry(format!("it has widened the columns of {}", table.topic)))
+        self.replace(&new, &definition)
     }
 
     /// The job that has created a topic knows its types better than its JSON shows them.
@@ -74,6 +82,7 @@ impl JobWidener<'_> {
         Ok(Some([Mismatch::Undecodable, Mismatch::Lossy].into_iter().fold(table.clone(), widen)))
     }
 
+    /// Stores a definition, and ends the worker.
     fn replace(&self, job: &Job, definition: &Definition) -> Result<(), Stop> {
         let name = &self.task.name;
         let stored = self.cluster.ask(async |admin| jobs::describe(admin, Some(name)).await)?.pop();
@@ -86,6 +95,7 @@ impl JobWidener<'_> {
             ..manage::request(name, job, &self.secrets)?
         };
         let replaced = self.cluster.ask(async |admin| jobs::alter(admin, Action::Replace, request).await);
-        replaced.map_err(|error| Stop::Retry(format!("it cannot store wider columns: {error}")))
+        replaced.map_err(|error| Stop::Retry(format!("it cannot store wider columns: {error}")))?;
+        Err(Stop::Retry("it has widened its inferred columns".to_owned()))
     }
 }

@@ -267,8 +267,12 @@ fn omission(shape: &Shape, options: &sql::Replication, is_append_only: bool) -> 
     } else if !shape.is_leaf() {
         return None;
     } else if let Some(publication) = options.publication.as_ref().filter(|_| shape.published[0].is_none()) {
+        // Without a replica identity, PostgreSQL would reject the application's updates from then on.
+        let identity = (!shape.has_identity).then(|| format!("ALTER TABLE {quoted} REPLICA IDENTITY FULL; "));
         let remedy = format!(
-            "Run ALTER PUBLICATION {} ADD TABLE {quoted}, or add it to 'tables.exclude'",
+            "Run {}GRANT SELECT ON {quoted} TO {}; ALTER PUBLICATION {} ADD TABLE {quoted}, or add it to 'tables.exclude'",
+            identity.unwrap_or_default(),
+            quote(user),
             quote(publication)
         );
         (

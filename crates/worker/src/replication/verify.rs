@@ -8,7 +8,7 @@ use super::target::Target;
 use super::topics::Topics;
 
 /// The most bytes of statements that a status has.
-const SCRIPT_BYTES_MAX: usize = 256 << 10;
+const SCRIPT_BYTES_MAX: usize = 1 << 20;
 
 /// What a command has found.
 #[derive(Default)]

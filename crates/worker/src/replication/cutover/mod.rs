@@ -20,8 +20,8 @@ const QUIET: Duration = Duration::from_secs(1);
 const HAS_OPEN_WRITES: &str = "
     EXISTS (SELECT FROM pg_stat_activity WHERE datname = current_database() AND backend_xid IS NOT NULL AND usesysid IS NOT NULL
             UNION ALL SELECT FROM pg_prepared_xacts WHERE database = current_database())";
-const NOT_COMPARED: &str = "Not compared: views, rules, policies, privileges, owners, comments, large objects, \
-    functions that no table uses directly, and tables that are not replicated";
+const NOT_COMPARED: &str = "Not compared: views, policies, privileges, owners, comments, large objects, replica identities, \
+    the functions, types and extensions that no table uses, and tables that are not replicated, with the foreign keys to them";
 
 /// One whose comparison is done.
 pub(super) struct Cutover {
@@ -32,6 +32,7 @@ pub(super) struct Cutover {
     sequences: Vec<Sequence>,
     /// Their values in the source at the comparison.
     values: Vec<String>,
+    lacking: Vec<String>,
     is_dry_run: bool,
 }
 
@@ -49,7 +50,7 @@ impl Cutover {
             target.transact(|own| objects::compare(catalog, database, own)).and_then(|differences| {
                 values(database, &differences.sequences).map(|values| (differences, values))
             });
-        let (Differences { removals, additions, sequences }, values) =
+        let (Differences { removals, additions, sequences, lacking }, values) =
             unless_failed(compared, "the schemas are unchecked", &mut report)?;
         report.statements = [removals, report.statements, additions].concat();
         report
@@ -62,7 +63,8 @@ impl Cutover {
         cx.sleep(QUIET)?;
         let has_seen_writes = database.holds(HAS_OPEN_WRITES)?;
         cx.sleep(QUIET)?;
-        Ok(Self { end_lsn: source.end_of_wal()?, has_seen_writes, report, sequences, values, is_dry_run })
+        let end_lsn = source.end_of_wal()?;
+        Ok(Self { end_lsn, has_seen_writes, report, sequences, values, lacking, is_dry_run })
     }
 
     /// Sets the sequences, unless anything is wrong. `probe` is that of the compared catalog.
@@ -72,7 +74,7 @@ impl Cutover {
         source: &Source<'_>,
         target: &Target<'_>,
     ) -> Result<Report, Halt> {
-        let Self { has_seen_writes, mut report, sequences, values: before, is_dry_run, .. } = self;
+        let Self { has_seen_writes, mut report, sequences, values: before, lacking, is_dry_run, .. } = self;
         if has_seen_writes
             || values(&source.0, &sequences)? != before
             || source.probe()?.fingerprint != probe.fingerprint
@@ -92,6 +94,12 @@ impl Cutover {
                 &format!(", and so are their schemas. {} sequences {verb} set", sequences.len());
         }
         report.summary += &format!(". {NOT_COMPARED}");
+        if !lacking.is_empty() && report.statements.is_empty() {
+            report.summary += &format!(
+                ". Of those, the target lacks the {}. `pg_dump --schema-only` of the source has their statements",
+                lacking.join("; the ")
+            );
+        }
         Ok(report)
     }
 }

@@ -1,14 +1,17 @@
-//! Compares what two databases have around their tables: types, defaults, constraints, indexes, triggers and sequences.
+//! Compares what two databases have around their tables: types, defaults, constraints, indexes, triggers, rules and sequences.
 
 use crate::replication::catalog;
 use crate::replication::database::Database;
 use crate::replication::halt::Halt;
 use crate::replication::shape::Catalog;
 use serde::Deserialize;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// It continues a `WITH` that has the oids of the tables as `chosen`.
 const OBJECTS: &str = include_str!("objects.sql");
+/// The kinds and names of the objects that only applications may need.
+const OTHERS: &str = include_str!("others.sql");
+const NAMES_MAX: usize = 5;
 /// The temporary table on which a target prints an object of the source.
 const STAND_IN: &str = "SELECT 'pg_temp._ottla'::regclass::oid";
 
@@ -45,6 +48,8 @@ pub(super) struct Differences {
     pub(super) removals: Vec<String>,
     pub(super) additions: Vec<String>,
     pub(super) sequences: Vec<Sequence>,
+    /// For each kind of the other objects, those that only the source has.
+    pub(super) lacking: Vec<String>,
 }
 
 impl Object {
@@ -86,7 +91,20 @@ pub(super) fn compare(
     }
     replaced.extend(present.into_iter().filter(|(_, own)| !own.is_harmless));
     differences.removals = replaced.into_values().rev().filter_map(|own| own.removal).collect();
+    differences.lacking = lacking(source, target)?;
     Ok(differences)
+}
+
+fn lacking(source: &Database<'_>, target: &Database<'_>) -> Result<Vec<String>, Halt> {
+    let read = |database: &Database<'_>| database.json::<(String, String)>(OTHERS).map(BTreeSet::from_iter);
+    let (wanted, present) = (read(source)?, read(target)?);
+    let all = Vec::from_iter(wanted.difference(&present));
+    let list = |kind: &[&(String, String)]| {
+        let names = Vec::from_iter(kind.iter().take(NAMES_MAX).map(|(_, name)| &name[..])).join(", ");
+        let rest = kind.len().saturating_sub(NAMES_MAX);
+        format!("{} {names}{}", kind[0].0, if rest > 0 { format!(" and {rest} more") } else { String::new() })
+    };
+    Ok(all.chunk_by(|one, other| one.0 == other.0).map(list).collect())
 }
 
 /// Whether the target would have its own object after creating that of the source. The text of an expression depends on

@@ -19,6 +19,7 @@ defaults AS (
 constraints AS (
   SELECT k.oid, 'TABLE' AS kind, owner, stand_in, conname, contype FROM tables JOIN pg_constraint k ON conrelid = tables.oid
   WHERE contype IN ('c', 'f', 'p', 'u', 'x') AND conparentid = 0 AND (conislocal OR NOT is_partition)
+    AND (contype <> 'f' OR confrelid IN (SELECT oid FROM tables))
   UNION ALL
   SELECT k.oid, 'DOMAIN', owner, stand_in, conname, contype FROM domains JOIN pg_constraint k ON contypid = domains.oid
   WHERE contype = 'c'),
@@ -27,14 +28,28 @@ indexes AS (
     format('CREATE %sINDEX %I ON ', CASE WHEN indisunique THEN 'UNIQUE ' END, relname) AS before
   FROM tables JOIN pg_index ON indrelid = tables.oid JOIN pg_class c ON c.oid = indexrelid),
 triggers AS (
-  SELECT g.oid, owner, stand_in, tgname, tgenabled, pg_get_triggerdef(g.oid) AS definition
-  FROM tables JOIN pg_trigger g ON tgrelid = tables.oid WHERE NOT tgisinternal AND tgparentid = 0),
-needed AS (
-  SELECT DISTINCT refclassid AS classid, refobjid AS objid FROM pg_depend JOIN (
+  SELECT g.oid, owner, stand_in, tgname, tgenabled, tgparentid <> 0 AS is_inherited, pg_get_triggerdef(g.oid) AS definition
+  FROM tables JOIN pg_trigger g ON tgrelid = tables.oid WHERE NOT tgisinternal),
+rules AS (
+  SELECT r.oid, owner, stand_in, rulename, ev_enabled, rtrim(pg_get_ruledef(r.oid), ';') AS definition
+  FROM tables JOIN pg_rewrite r ON ev_class = tables.oid),
+-- PostgreSQL does not record what the body of a function uses, so any of these whose name is a word in it counts.
+named AS (
+  SELECT tableoid AS classid, oid AS objid, lower(proname) AS word FROM pg_proc
+  WHERE oid >= 16384 AND pronamespace::regnamespace::text <> '_ottla'
+  UNION ALL SELECT tableoid, oid, lower(typname) FROM pg_type WHERE oid >= 16384 AND typtype = 'b'),
+needed(classid, objid) AS (
+  SELECT refclassid, refobjid FROM pg_depend JOIN (
     SELECT 'pg_attrdef'::regclass, oid FROM defaults UNION ALL SELECT 'pg_constraint'::regclass, oid FROM constraints
     UNION ALL SELECT 'pg_class'::regclass, oid FROM indexes UNION ALL SELECT 'pg_trigger'::regclass, oid FROM triggers
-    UNION ALL SELECT 'pg_type'::regclass, oid FROM domains) users(classid, objid) USING (classid, objid)
-  WHERE refobjid >= 16384),
+    UNION ALL SELECT 'pg_rewrite'::regclass, oid FROM rules UNION ALL SELECT 'pg_type'::regclass, oid FROM domains
+  ) users(classid, objid) USING (classid, objid)
+  WHERE refobjid >= 16384
+  UNION
+  SELECT used.* FROM needed JOIN pg_proc p ON (p.tableoid, p.oid) = (classid, objid), LATERAL (
+    SELECT named.classid, named.objid FROM named WHERE word = ANY (regexp_split_to_array(lower(p.prosrc), '\W+'))
+    UNION ALL SELECT refclassid, refobjid FROM pg_depend d WHERE (d.classid, d.objid) = (p.tableoid, p.oid) AND refobjid >= 16384) used
+  WHERE (p.tableoid, p.oid) NOT IN (SELECT members.classid, members.objid FROM members)),
 members AS (SELECT classid, objid, refobjid AS extension FROM pg_depend WHERE deptype = 'e'),
 -- Those that a table owns or uses, and those beside it that only applications use.
 sequences AS (
@@ -56,10 +71,13 @@ objects(rank, owner, name, before, after, removal, is_harmless, stand_in, sequen
   UNION ALL
   SELECT 2, '', p.oid::regprocedure::text, format('CREATE SCHEMA IF NOT EXISTS %s; ', pronamespace::regnamespace),
     rtrim(pg_get_functiondef(p.oid), E'\n'), NULL, true, NULL, NULL
-  FROM pg_proc p WHERE (p.tableoid, p.oid) IN (TABLE needed EXCEPT SELECT classid, objid FROM members)
+  FROM pg_proc p WHERE prokind <> 'a' AND (p.tableoid, p.oid) IN (TABLE needed EXCEPT SELECT classid, objid FROM members)
   UNION ALL
-  SELECT 3, name, '', format('CREATE SCHEMA IF NOT EXISTS %s; CREATE SEQUENCE IF NOT EXISTS ', relnamespace::regnamespace),
-    format(' AS %2$s %3$s; ALTER SEQUENCE %1$s AS %2$s %3$s', name, seqtypid::regtype, options), NULL, true, NULL, name
+  SELECT 3, name, 'exists', format('CREATE SCHEMA IF NOT EXISTS %s; CREATE SEQUENCE IF NOT EXISTS ', relnamespace::regnamespace),
+    '', 'DROP SEQUENCE ' || name, owner IS NULL, NULL, name
+  FROM sequences WHERE deptype IS DISTINCT FROM 'i'
+  UNION ALL
+  SELECT 3, name, 'options', 'ALTER SEQUENCE ', format(' AS %s %s', seqtypid::regtype, options), NULL, true, NULL, NULL
   FROM sequences WHERE deptype IS DISTINCT FROM 'i'
   UNION ALL
   SELECT 4, owner, attname::text, 'ALTER TABLE ',
@@ -79,11 +97,13 @@ objects(rank, owner, name, before, after, removal, is_harmless, stand_in, sequen
   FROM defaults
   UNION ALL
   SELECT 7, owner, attname, 'ALTER TABLE ',
-    format(' ALTER %I ADD GENERATED %s AS IDENTITY (%s)', attname, CASE attidentity WHEN 'a' THEN 'ALWAYS' ELSE 'BY DEFAULT' END, options),
+    format(' ALTER %I ADD GENERATED %s AS IDENTITY (SEQUENCE NAME %s %s)',
+      attname, CASE attidentity WHEN 'a' THEN 'ALWAYS' ELSE 'BY DEFAULT' END, name, options),
     format('ALTER TABLE %s ALTER %I DROP IDENTITY', owner, attname), false, NULL, name
   FROM sequences WHERE deptype = 'i' AND owner IS NOT NULL
   UNION ALL
-  SELECT 8, name, '', 'ALTER SEQUENCE ', format(' OWNED BY %s.%I', owner, attname), NULL, true, NULL, NULL
+  SELECT 8, name, '', 'ALTER SEQUENCE ', format(' OWNED BY %s.%I', owner, attname),
+    format('ALTER SEQUENCE %s OWNED BY NONE', name), false, NULL, NULL
   FROM sequences WHERE deptype = 'a' AND owner IS NOT NULL
   UNION ALL
   SELECT 9, owner, 'default', 'ALTER DOMAIN ', ' SET DEFAULT ' || expression, format('ALTER DOMAIN %s DROP DEFAULT', owner), false, stand_in, NULL
@@ -110,9 +130,15 @@ objects(rank, owner, name, before, after, removal, is_harmless, stand_in, sequen
   UNION ALL
   SELECT 14, owner, tgname, parts[1], parts[2], format('DROP TRIGGER %I ON %s', tgname, owner), false, stand_in, NULL
   FROM triggers, regexp_match(definition, '^(.*? ON )(?:(?:\w+|"(?:[^"]|"")*")\.)?(?:[^ "]+|"(?:[^"]|"")*")( .*)$') parts
+  WHERE NOT is_inherited
   UNION ALL
-  SELECT 15, owner, tgname, 'ALTER TABLE ',
-    format(' %s TRIGGER %I', CASE tgenabled WHEN 'D' THEN 'DISABLE' WHEN 'A' THEN 'ENABLE ALWAYS' WHEN 'R' THEN 'ENABLE REPLICA' ELSE 'ENABLE' END, tgname),
+  SELECT 14, owner, 'rule ' || rulename, parts[1], parts[2], format('DROP RULE %I ON %s', rulename, owner), false, stand_in, NULL
+  FROM rules, regexp_match(definition, '^(.*? AS\s+ON \w+ TO )(?:(?:\w+|"(?:[^"]|"")*")\.)?(?:[^\s"]+|"(?:[^"]|"")*")(\s.*)$') parts
+  UNION ALL
+  -- Switching the trigger of a table switches those of its partitions too.
+  SELECT rank, owner, name, 'ALTER TABLE ',
+    format(' %s %s', CASE state WHEN 'D' THEN 'DISABLE' WHEN 'A' THEN 'ENABLE ALWAYS' WHEN 'R' THEN 'ENABLE REPLICA' ELSE 'ENABLE' END, name),
     NULL, true, NULL, NULL
-  FROM triggers)
+  FROM (SELECT 15 + is_inherited::int, owner, format('TRIGGER %I', tgname), tgenabled FROM triggers
+    UNION ALL SELECT 15, owner, format('RULE %I', rulename), ev_enabled FROM rules) switches(rank, owner, name, state))
 SELECT to_json(objects) FROM objects
