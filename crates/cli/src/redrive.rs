@@ -203,6 +203,11 @@ impl Redrive {
             Ok(_) => return Ok(from),
         }
         let topic = &self.topic;
+        if self.find_job(admin).await?.is_some() {
+            return Err(Failure::not_found(format!(
+                "{topic} has no dead letters: the topic {from} does not exist"
+            )));
+        }
         admin.describe_topics(&[topic]).await?;
         Err(Failure::not_found(format!(
             "{topic} has no dead letters: the topic {from} does not exist. The broker creates it when {topic} has \

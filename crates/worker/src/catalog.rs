@@ -8,7 +8,7 @@ use crate::replicated;
 use crate::source::{Extent, File, Reader, Record, Topic, start_offsets};
 use crate::stop::Stop;
 use jobs::protocol::Request;
-use sql::{Catalog, Error, Format, Hidden, Result, Source, Table};
+use sql::{Catalog, Definition, Error, Format, Hidden, Result, Source, Table};
 use std::collections::BTreeMap;
 
 /// The records from which columns are inferred.
@@ -107,6 +107,29 @@ pub(crate) fn sample(cluster: &Cluster, name: &str) -> Result<Option<Vec<Record>
     }
     sample.sort_by_key(|record| (record.partition, record.offset));
     Ok(Some(sample))
+}
+
+/// The declaration of another job's table does not say which of its text fields are a stand-in, so a new job samples it.
+pub(crate) fn note_untyped(
+    cluster: &Cluster,
+    parent: &Parent,
+    definition: &mut Definition,
+) -> Result<(), Stop> {
+    let (outputs, schemas) = (cluster.ask(jobs::outputs)?, Schemas::new(parent));
+    for (name, declaration) in definition.topics.iter().filter(|(name, _)| outputs.contains_key(*name)) {
+        let mut table = sql::published(name, declaration)?;
+        table.untyped = untyped::texts(table.fields());
+        if table.value.format != Format::Json || table.untyped.is_empty() {
+            continue;
+        }
+        // The job reports why a table cannot be read.
+        let Ok(records) = sample(cluster, name) else { continue };
+        let seen = infer::seen(records.iter().flatten(), None, &schemas);
+        let open = untyped::typed(&table, &seen).untyped;
+        table.untyped.retain(|path| open.contains(path));
+        definition.untyped.extend((!table.untyped.is_empty()).then(|| (name.clone(), table.untyped)));
+    }
+    Ok(())
 }
 
 impl Catalog for Tables<'_> {

@@ -6,7 +6,7 @@ use crate::goal::Goal;
 use crate::parent::Parent;
 use crate::replacement::{self, Replacement};
 use crate::stop::Stop;
-use crate::{clock, connector, output, replication};
+use crate::{catalog, clock, connector, output, replication};
 use client::{NewTopic, OffsetSpec};
 use jobs::protocol::{Event, Request};
 use jobs::{Action, AlterSqlJobRequest, State, Status, WarningKind};
@@ -134,6 +134,7 @@ impl Manager<'_> {
     ) -> Result<()> {
         self.require_changes()?;
         let old = self.find(Some(&name))?.pop();
+        catalog::note_untyped(self.cluster, self.parent, &mut definition)?;
         if let Some(old) = old.as_ref().filter(|_| !self.rebuilds)
             && let Ok(before) = self::definition(&old.definition)
         {

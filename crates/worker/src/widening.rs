@@ -46,21 +46,28 @@ impl<'a> Widener<'a> {
             self.untyped.insert(table.name.clone(), typed.untyped.clone());
             (self.propose)(table, typed)?;
         }
-        let mismatch = match (decoded, decoder.take_omission()) {
-            (None, _) => Mismatch::Undecodable,
-            (Some(_), true) => Mismatch::Lossy,
+        // If the query cannot use text for a column, it may still use further fields.
+        let mismatches = match (decoded, decoder.take_omission()) {
+            (None, _) => &[Mismatch::Undecodable][..],
+            (Some(_), true) => &[Mismatch::Undecodable, Mismatch::Lossy],
             (Some(_), false) => return Ok(()),
         };
         let seen = decoder.seen(records, schemas);
-        let mut wider = table.with_columns(infer::widened(table.fields(), &seen, mismatch));
-        wider.untyped.extend(untyped::gained(table.fields(), wider.fields(), &seen));
-        let declaration = wider.declaration();
-        if wider.fields() == table.fields() || self.declined.contains(&declaration) {
-            return Ok(());
+        for mismatch in mismatches {
+            let mut wider = table.with_columns(infer::widened(table.fields(), &seen, *mismatch));
+            wider.untyped.extend(untyped::gained(table.fields(), wider.fields(), &seen));
+            let declaration = wider.declaration();
+            if wider.fields() != table.fields() && !self.declined.contains(&declaration) {
+                (self.propose)(table, wider)?;
+                self.declined.truncate(DECLINED_MAX - 1);
+                self.declined.insert(0, declaration);
+            }
         }
-        (self.propose)(table, wider)?;
-        self.declined.truncate(DECLINED_MAX - 1);
-        self.declined.insert(0, declaration);
         Ok(())
+    }
+
+    /// Lets a job take the columns that the writer of a table declares.
+    pub(crate) fn follow(&mut self, table: &Table) -> Result<(), Stop> {
+        (self.propose)(table, table.clone())
     }
 }

@@ -69,6 +69,45 @@ fn a_field_that_has_had_text_stays_text_and_text_among_numbers_stops_a_compariso
 }
 
 #[test]
+fn a_value_of_another_kind_widens_its_column_even_if_it_could_be_converted() {
+    let node = Node::new(&[]);
+    node.say("produce t", "{\"zip\":1234,\"v\":1,\"on\":true}\n{\"v\":2}\n");
+    node.start("CREATE TABLE copied AS SELECT * FROM t; CREATE TABLE mean AS SELECT AVG(v) AS a FROM t");
+    node.say("produce t", "{\"zip\":\"01234\",\"v\":2.0,\"on\":\"yes\"}\n{\"v\":2}\n");
+    node.shows("SELECT a FROM mean", "1.75");
+    node.shows("SELECT zip, `on` FROM copied WHERE zip IS NOT NULL", "1234,true 01234,yes");
+}
+
+#[test]
+fn a_reader_takes_a_wider_type_of_its_writer_and_stops_at_any_other() {
+    let node = Node::new(&[]);
+    node.say("produce t", r#"{"k":"a","v":9,"t":"2026-01-01 10:00:05.5"}"#);
+    let up = |value, digits| {
+        format!(
+            "CREATE OR REPLACE TABLE up AS SELECT k, {value} AS v, CAST(MAX(t) AS TIMESTAMP({digits})) AS t FROM t GROUP BY k"
+        )
+    };
+    node.start(&format!("{}; CREATE TABLE down AS SELECT * FROM up", up("MAX(v)", 0)));
+    node.start(&up("LPAD(CAST(MAX(v) AS STRING), 4, '0')", 3));
+    node.shows("SELECT v, DATE_FORMAT(t, 'ss.SSS') FROM down", "0009,05.500");
+    node.start(&up("MAX(v)", 3));
+    node.becomes("down", "failed", "with `v` as BIGINT");
+}
+
+#[test]
+fn the_readers_of_a_job_follow_when_a_field_gets_its_first_value() {
+    let node = Node::new(&[]);
+    node.say("produce t", r#"{"k":"a","v":null,"l":[]}"#);
+    node.start(
+        "CREATE TABLE copied AS SELECT * FROM t; CREATE TABLE top AS SELECT k, MAX(v) AS m FROM copied GROUP BY k;
+         CREATE TABLE lists AS SELECT k, l FROM copied; CREATE TABLE `all` AS SELECT * FROM top",
+    );
+    node.say("produce t", "{\"k\":\"a\",\"v\":9,\"l\":[{\"y\":1}]}\n{\"k\":\"a\",\"v\":10}\n");
+    node.shows("SELECT m + 1 FROM `all`", "11");
+    node.shows("SELECT SUM(l[1].y) FROM lists", "1");
+}
+
+#[test]
 fn a_rebuild_without_a_job_is_refused_if_the_target_has_rows() {
     let node = Node::new(&[]);
     node.say("produce events", EVENTS);

@@ -282,6 +282,7 @@ impl Decoder {
             topic: &self.table.topic,
             findings: &self.findings,
             is_inferred: !self.table.is_declared,
+            infers_from_values: !self.table.is_declared,
             whole_rows: &self.wanted.rows,
             has_omitted: &self.has_omitted,
             reads_all: self.reads_all(),

@@ -44,6 +44,8 @@ pub(super) struct Context<'a> {
     pub(super) findings: &'a RefCell<BTreeMap<String, Option<Warning>>>,
     /// Whether the columns come from a sample.
     pub(super) is_inferred: bool,
+    /// Whether the kinds of JSON values decide their types too, and not a schema.
+    pub(super) infers_from_values: bool,
     /// Set if wider columns would keep more of the records.
     pub(super) has_omitted: &'a Cell<bool>,
     /// Whether the query asks for all fields of the present object, and not only for some by name.

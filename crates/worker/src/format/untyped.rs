@@ -2,7 +2,7 @@
 //!
 //! A path has the names of the fields that lead to one, and passes through arrays.
 
-use super::infer;
+use super::infer::{self, Mismatch};
 use arrow::array::{Array, AsArray as _, RecordBatch};
 use arrow::datatypes::{DataType, Field, FieldRef};
 use sql::{Table, types};
@@ -20,10 +20,14 @@ pub(crate) fn among(seen: &[Field]) -> Vec<Path> {
 }
 
 fn inside(of: &DataType) -> Vec<Path> {
-    match of {
-        DataType::List(element) => inside(element.data_type()),
-        DataType::Struct(fields) if !fields.is_empty() => among(&owned(fields)),
-        _ => Vec::from_iter(matches!(of, DataType::Null | DataType::Struct(_)).then(Path::new)),
+    if let DataType::List(element) = of {
+        inside(element.data_type())
+    } else if let DataType::Struct(fields) = of
+        && !fields.is_empty()
+    {
+        among(&owned(fields))
+    } else {
+        Vec::from_iter(matches!(of, DataType::Null | DataType::Struct(_)).then(Path::new))
     }
 }
 
@@ -83,6 +87,38 @@ fn filled(known: &DataType, seen: Option<&DataType>, path: &[String]) -> DataTyp
         (DataType::Map(..), None, None) => DataType::Struct(Vec::<Field>::new().into()),
         _ => known.clone(),
     }
+}
+
+/// Those that may be a stand-in in the declaration of a job's table.
+pub(crate) fn texts(fields: &[FieldRef]) -> Vec<Path> {
+    fn opened(of: &DataType) -> DataType {
+        if let DataType::Struct(fields) = of {
+            let open = |field: &FieldRef| Field::new(field.name(), opened(field.data_type()), true);
+            DataType::Struct(fields.iter().map(open).collect())
+        } else if let DataType::List(element) = of {
+            types::array(opened(element.data_type()))
+        } else if *of == DataType::Utf8 || types::map_value(of) == Some(&DataType::Utf8) {
+            DataType::Null
+        } else {
+            of.clone()
+        }
+    }
+    inside(&opened(&DataType::Struct(fields.into())))
+}
+
+/// A job's table as a reader has to see it once its writer declares other columns. They are never narrower.
+pub(crate) fn as_declared(table: &Table, declared: &Table) -> Table {
+    let fields = owned(declared.fields());
+    let mut wider = typed(table, &fields);
+    for mismatch in [Mismatch::Undecodable, Mismatch::Lossy] {
+        wider = wider.with_columns(infer::widened(wider.fields(), &fields, mismatch));
+    }
+    let known = DataType::Struct(table.fields().into());
+    wider.untyped = texts(wider.fields());
+    wider
+        .untyped
+        .retain(|path| table.untyped.iter().any(|open| path.starts_with(open)) || !has(&known, path));
+    wider
 }
 
 /// The untyped fields that wider columns have gained from `seen`.

@@ -1,11 +1,14 @@
-//! Stops a job if an undeclared input is no longer the table that it was planned with, so that its query would now give other rows.
+//! Notices that an undeclared input is no longer the table that a job was planned with. The job takes wider columns, or stops.
 //!
 //! A job that writes the input is replaced before it writes other rows, so a check before each commit lets none of those pass.
 
 use crate::clock;
 use crate::cluster::Cluster;
+use crate::format::untyped;
 use crate::stop::Stop;
-use sql::{Connector, Job, Source, Table};
+use crate::widening::Widener;
+use arrow::datatypes::DataType;
+use sql::{Connector, Job, Source, Table, types};
 use std::time::{Duration, Instant};
 
 const CHECK_EVERY: Duration = Duration::from_secs(5);
@@ -38,12 +41,12 @@ impl Pinned {
     }
 
     /// Checks the inputs that jobs write, and from time to time all.
-    pub(super) fn check(&mut self, cluster: &Cluster) -> Result<(), Stop> {
+    pub(super) fn check(&mut self, cluster: &Cluster, widener: &mut Option<Widener<'_>>) -> Result<(), Stop> {
         let (is_first, is_due) = (self.checked_at.is_none(), self.is_due());
         for input in &mut self.inputs {
             // Looking for a writer describes all jobs.
             if is_first || input.writer.is_some() || (is_due && input.has_other_policy(cluster)) {
-                input.check(cluster)?;
+                input.check(cluster, widener)?;
             }
         }
         if is_due {
@@ -53,8 +56,12 @@ impl Pinned {
     }
 
     /// The same for a job without new records.
-    pub(super) fn refresh(&mut self, cluster: &Cluster) -> Result<(), Stop> {
-        if self.is_due() { self.check(cluster) } else { Ok(()) }
+    pub(super) fn refresh(
+        &mut self,
+        cluster: &Cluster,
+        widener: &mut Option<Widener<'_>>,
+    ) -> Result<(), Stop> {
+        if self.is_due() { self.check(cluster, widener) } else { Ok(()) }
     }
 
     fn is_due(&self) -> bool {
@@ -63,7 +70,7 @@ impl Pinned {
 }
 
 impl Input {
-    fn check(&mut self, cluster: &Cluster) -> Result<(), Stop> {
+    fn check(&mut self, cluster: &Cluster, widener: &mut Option<Widener<'_>>) -> Result<(), Stop> {
         let (topic, known) = (&self.table.topic, self.writer.take());
         let output =
             cluster.ask(async |admin| jobs::outputs_of(admin, known.as_deref()).await)?.remove(topic);
@@ -77,7 +84,11 @@ impl Input {
                 self.table.declaration()
             )));
         };
-        if let Some(change) = self.change(&sql::published(&self.table.name, &declaration)?) {
+        let now = sql::published(&self.table.name, &declaration)?;
+        if let Some(change) = self.change(&now) {
+            if let Some(widener) = widener.as_mut().filter(|_| self.only_widens_to(&now)) {
+                widener.follow(&self.table)?;
+            }
             return Err(Stop::fail(format!(
                 "the job {job} now writes {topic} {change}. Adapt this job's statement, and run it with --rebuild"
             )));
@@ -94,14 +105,34 @@ impl Input {
     }
 
     fn change(&self, now: &Table) -> Option<String> {
-        let own = &self.table;
-        // Without a primary key, a job follows the keys of the records.
-        if (now.connector, now.envelope().is_some()) != (own.connector, own.envelope().is_some())
-            || (!own.key.is_empty() && now.key != own.key)
-        {
+        if !self.has_key_of(now) {
             return Some("with another key".to_owned());
         }
-        let is_lost = |name: &&String| now.fields().iter().all(|field| field.name() != *name);
-        self.needed.iter().find(is_lost).map(|name| format!("without the column `{name}`"))
+        self.needed.iter().find_map(|name| match type_of(now, name) {
+            None => Some(format!("without the column `{name}`")),
+            new if new == type_of(&self.table, name) => None,
+            Some(new) => Some(format!("with `{name}` as {new}")),
+        })
     }
+
+    /// Without a primary key, a job follows the keys of the records.
+    fn has_key_of(&self, now: &Table) -> bool {
+        let own = &self.table;
+        (now.connector, now.envelope().is_some()) == (own.connector, own.envelope().is_some())
+            && (own.key.is_empty() || now.key == own.key)
+    }
+
+    /// A FLOAT would be another number if its text were read as a DOUBLE.
+    fn only_widens_to(&self, now: &Table) -> bool {
+        let (wider, float) = (untyped::as_declared(&self.table, now), types::name(&DataType::Float32));
+        let widens = |name: &String| {
+            let [own, wider, now] = [&self.table, &wider, now].map(|table| type_of(table, name));
+            wider == now && (own == now || own.as_ref() != Some(&float))
+        };
+        self.table.envelope().is_none() && self.has_key_of(now) && self.needed.iter().all(widens)
+    }
+}
+
+fn type_of(table: &Table, column: &str) -> Option<String> {
+    table.fields().iter().find(|field| field.name() == column).map(|field| types::name(field.data_type()))
 }

@@ -78,7 +78,7 @@ impl<'a> Redrive<'a> {
             ),
             Some(Err(stop)) => format!("the job cannot read their dead letters: {}", sql::Error::from(stop)),
             None if depends_on_order => {
-                "they could overwrite the results of later ones. Run the job's statement with --rebuild"
+                "they could overwrite the results of later ones. `ottla job describe` shows how to count them with a rebuild"
                     .to_owned()
             }
             None => format!("a redrive of records needs ottla.version {}: {FINALIZE}", jobs::REVISION_LEVEL),

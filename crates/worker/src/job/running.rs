@@ -210,7 +210,7 @@ impl Running<'_> {
         let (now, is_finished) = (clock::now(), self.streams.is_finished());
         if self.cycle.read > 0 {
             self.monitor.drift.check(self.cluster)?;
-            self.monitor.pinned.check(self.cluster)?;
+            self.monitor.pinned.check(self.cluster, &mut self.pipeline.widener)?;
         }
         let mut next = Checkpoint { topics: self.streams.progress.clone(), ..self.checkpoint.clone() };
         let has_work = self.cycle.migration.step(&mut self.pipeline, &mut self.output, &mut next)?
@@ -449,7 +449,7 @@ impl Running<'_> {
         }
         if self.streams.outage().is_none() {
             self.monitor.drift.refresh(self.cluster)?;
-            self.monitor.pinned.refresh(self.cluster)?;
+            self.monitor.pinned.refresh(self.cluster, &mut self.pipeline.widener)?;
         }
         self.group.show(self.cluster, &self.reporter.status.positions);
         room::require(&self.log.store, self.task, self.cluster, &mut self.reporter)

@@ -3,10 +3,9 @@
 //! Nothing of the contradicting record is committed, so the next worker reads it again.
 
 use crate::cluster::Cluster;
-use crate::format::infer::{self, Mismatch};
+use crate::format::untyped;
 use crate::manage;
 use crate::stop::Stop;
-use arrow::datatypes::Field;
 use jobs::protocol::Task;
 use jobs::{Action, AlterSqlJobRequest, REVISION_LEVEL};
 use sql::{Definition, Job, Secrets, Table, Widening};
@@ -24,7 +23,7 @@ pub(super) struct JobWidener<'a> {
 impl JobWidener<'_> {
     /// Returns only if the query cannot use the wider columns. Then a value that does not fit is a bad record.
     pub(super) fn widen(&self, table: &Table, inferred: Table) -> Result<(), Stop> {
-        let wider = self.declared_by_writer(table)?.unwrap_or(inferred);
+        let wider = self.declared_by_writer(table, &inferred)?.unwrap_or(inferred);
         let (old, mut definition) = (self.definition.plan(&self.secrets)?, self.definition.clone());
         definition.topics.insert(wider.name.clone(), wider.pinned());
         if self.task.level >= REVISION_LEVEL {
@@ -73,13 +72,12 @@ impl JobWidener<'_> {
     }
 
     /// The job that has created a topic knows its types better than its JSON shows them.
-    fn declared_by_writer(&self, table: &Table) -> Result<Option<Table>, Stop> {
+    fn declared_by_writer(&self, table: &Table, inferred: &Table) -> Result<Option<Table>, Stop> {
         let Some(output) = self.cluster.ask(jobs::outputs)?.remove(&table.topic) else { return Ok(None) };
-        let declared = sql::published(&table.name, &output.declaration)?;
-        let declared = Vec::from_iter(declared.fields().iter().map(|field| Field::clone(field)));
-        let widen =
-            |table: Table, mismatch| table.with_columns(infer::widened(table.fields(), &declared, mismatch));
-        Ok(Some([Mismatch::Undecodable, Mismatch::Lossy].into_iter().fold(table.clone(), widen)))
+        let mut wider = untyped::as_declared(table, &sql::published(&table.name, &output.declaration)?);
+        let has_value = |path: &&Vec<String>| !inferred.untyped.contains(path);
+        wider.untyped.retain(|path| !table.untyped.iter().filter(has_value).any(|set| path.starts_with(set)));
+        Ok(Some(wider))
     }
 
     /// Stores a definition, and ends the worker.

@@ -66,6 +66,18 @@ pub(crate) fn minified(json: &str) -> String {
         .collect()
 }
 
+/// Whether a sample with these values would have given another type, even if they can be converted to this one.
+fn has_other_kind(values: &[Option<JsonText<'_>>], data_type: &DataType) -> bool {
+    let mut all = values.iter().flatten().map(|value| JsonText::raw(*value));
+    if data_type.is_integer() {
+        all.any(|raw| !raw.bytes().all(|byte| byte == b'-' || byte.is_ascii_digit()))
+    } else if *data_type == DataType::Boolean {
+        all.any(|raw| !raw.starts_with(['t', 'f']))
+    } else {
+        data_type.is_numeric() && all.any(|raw| raw.starts_with('"'))
+    }
+}
+
 fn present(value: JsonText<'_>) -> Option<JsonText<'_>> {
     (!value.is_null()).then_some(value)
 }
@@ -104,6 +116,9 @@ impl<'a> Value<'a> for JsonText<'a> {
         let is_number = |value: &Self| {
             JsonText::raw(*value).starts_with(|first: char| first == '-' || first.is_ascii_digit())
         };
+        if cx.is_inferred && cx.infers_from_values && has_other_kind(values, data_type) {
+            cx.has_omitted.set(true);
+        }
         if cx.is_inferred && *data_type == DataType::Utf8 && values.iter().flatten().any(is_number) {
             let cause =
                 format!("`{name}` has numbers, but its inferred type is STRING, so they compare as text");

@@ -133,7 +133,9 @@ impl Registered {
             }
         }
         let texts = payloads.iter().map(|one| one.data.map(|_| cx.schemas.json(*one)).transpose());
-        json::read::rows(&texts.collect::<Result<Vec<_>>>()?, fields, cx)
+        let is_protobuf = id.is_some() && cx.schemas.format_of(payloads[0]) == Some(sql::Format::Protobuf);
+        let cx = Context { infers_from_values: cx.infers_from_values && !is_protobuf, ..*cx };
+        json::read::rows(&texts.collect::<Result<Vec<_>>>()?, fields, &cx)
     }
 
     fn protobuf(&self) -> Result<&formats::protobuf::Schema> {
