@@ -73,6 +73,9 @@ pub(crate) struct Cutover {
     /// Only check. The sequences and the job stay as they are.
     #[arg(long)]
     dry_run: bool,
+    /// Accept that the target lacks views, functions and other objects that no replicated table uses directly.
+    #[arg(long)]
+    allow_missing: bool,
     #[command(flatten)]
     job: Named,
 }
@@ -270,7 +273,12 @@ impl Skip {
 
 impl Cutover {
     async fn run(self) -> Done {
-        self.job.ask_replication(Operation::Cutover { is_dry_run: self.dry_run }).await?;
+        self.job
+            .ask_replication(Operation::Cutover {
+                is_dry_run: self.dry_run,
+                allows_missing: self.allow_missing,
+            })
+            .await?;
         if self.dry_run { Ok(()) } else { self.job.delete().await }
     }
 }

@@ -32,6 +32,8 @@ pub enum Operation {
     Cutover {
         /// Whether it only checks.
         is_dry_run: bool,
+        /// Whether the target may lack objects that no replicated table uses directly.
+        allows_missing: bool,
     },
 }
 

@@ -1,11 +1,13 @@
 """After `ottla job cutover`, the target behaves as its source does."""
 
+import re
 import subprocess
 import threading
 
 import servers
 from faults import job
 from replication_case import ReplicationCase
+from servers import LOGIN
 
 from examples.stack import Failure
 
@@ -46,6 +48,15 @@ INDIRECT = """
     CREATE TABLE pay (id serial PRIMARY KEY, v int); CREATE TABLE audit (v int PRIMARY KEY);
     CREATE RULE noted AS ON INSERT TO pay DO ALSO INSERT INTO audit VALUES (NEW.v);
     CREATE VIEW names AS SELECT name FROM account;
+    CREATE UNLOGGED TABLE lockers (pid int); CREATE TEXT SEARCH CONFIGURATION words (COPY = simple);
+    CREATE TYPE kind AS ENUM ('a'); CREATE AGGREGATE joined (text) (SFUNC = textcat, STYPE = text);
+    CREATE INDEX ON account USING gin (to_tsvector('words', name));
+"""
+PROTECTED = """
+    CREATE TABLE notes (id int PRIMARY KEY, is_public bool); INSERT INTO notes VALUES (1, false), (2, true);
+    CREATE TABLE secrets (id int PRIMARY KEY); INSERT INTO secrets VALUES (1);
+    ALTER TABLE notes ENABLE ROW LEVEL SECURITY; ALTER TABLE secrets ENABLE ROW LEVEL SECURITY;
+    CREATE POLICY shared ON notes FOR SELECT USING (is_public); CREATE VIEW report AS TABLE notes;
 """
 VIOLATIONS = [
     "INSERT INTO customers (mail) VALUES ('a')",
@@ -57,9 +68,11 @@ VIOLATIONS = [
 
 
 class CutoverTest(ReplicationCase):
+    def command(self, *options):
+        return [self.node.program, "job", "cutover", self.name, *options, "-b", str(self.node.kafka)]
+
     def cutover(self, *options):
-        command = [self.node.program, "job", "cutover", self.name, *options, "-b", str(self.node.kafka)]
-        return subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
+        return subprocess.run(self.command(*options), capture_output=True, text=True, timeout=120, check=False)
 
     def test_the_printed_statements_make_a_created_target_behave_as_its_source(self):
         self.on(self.source, SCHEMA)
@@ -75,7 +88,7 @@ class CutoverTest(ReplicationCase):
         checked = self.cutover("--dry-run")
         self.assertEqual(checked.returncode, 0, checked.stdout + checked.stderr)
         self.assertEqual(self.on(self.target, "SELECT is_called FROM tickets"), ["f"])
-        self.assertIn("3 sequences are set. Not compared: views", self.node.cli("job", "cutover", self.name))
+        self.assertIn("3 sequences are set. Not compared: privileges", self.node.cli("job", "cutover", self.name))
         self.assertEqual(self.source.sql("SELECT slot_name FROM pg_replication_slots"), [])
         expected = ["3,c,basic,web", "101,3,new,order 101", "55"]
         self.assertEqual([self.on(server, WRITES) for server in (self.source, self.target)], [expected] * 2)
@@ -92,29 +105,57 @@ class CutoverTest(ReplicationCase):
         self.on(self.target, checked.stdout)
         return checked.stdout
 
+    def dump(self, command):
+        """Runs the printed pipeline as the owner of the tables. Other tests have their schemas in the same database."""
+        for place, server in (("SOURCE", self.source), ("TARGET", self.target)):
+            command = command.replace(place, f"postgresql://shop:{LOGIN['password']}@{server.address}/postgres")
+        command = command.replace("pg_dump", f"pg_dump --schema={self.name} --extension=unaccent")
+        subprocess.run(["bash", "-o", "pipefail", "-c", command], check=True, capture_output=True, timeout=120)
+
+    def test_row_security_stays_and_only_an_option_waives_what_is_missing(self):
+        self.on(self.source, PROTECTED)
+        self.catch_up()
+        self.source.sql("ALTER DATABASE postgres SET timezone = 'Asia/Tokyo'")
+        self.addCleanup(self.source.sql, "ALTER DATABASE postgres RESET timezone")
+        self.assertIn("-- Missing: setting TimeZone=Asia/Tokyo", self.cutover().stdout)
+        closed = subprocess.Popen(self.command("--allow-missing"), stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
+        closed.stdout.close()
+        self.assertEqual(closed.wait(120), 1)
+        self.on(self.target, self.cutover("--allow-missing").stdout)
+        self.assertIn("but for 2 missing objects", self.node.cli("job", "cutover", self.name, "--allow-missing"))
+        read = f"SET ROLE pg_read_all_data; TABLE {self.name}.notes; TABLE {self.name}.secrets"
+        self.assertEqual([server.sql(read) for server in (self.source, self.target)], [["2,t"]] * 2)
+
     def test_an_insert_finds_the_rules_functions_and_sequences_that_it_uses_indirectly(self):
         self.on(self.source, INDIRECT.format(schema=self.name))
+        self.node.cli("sql", "--wait", self.statement(**{"tables.exclude": f"{self.name}.lockers"}))
+        refused = self.cutover()
+        self.assertEqual(refused.returncode, 1)
+        kinds = [line.split()[2] for line in refused.stdout.splitlines() if line.startswith("-- Missing")]
+        self.assertEqual(kinds, ["aggregate", "extension", "function", "table", "text", "type", "view"])
+        self.dump(re.search("`(pg_dump .*?)`", refused.stderr)[1])
         self.complete()
         self.on(self.source, "ALTER TABLE pay ALTER id DROP DEFAULT; DROP SEQUENCE pay_id_seq CASCADE")
         self.on(self.source, "ALTER TABLE pay ALTER id ADD GENERATED BY DEFAULT AS IDENTITY (START 50)")
-        self.assertRegex(self.complete(), r"the target lacks the .*views \w+\.names")
+        self.on(self.source, "CREATE OR REPLACE FUNCTION slug(text) RETURNS text RETURN upper(unaccent($1))")
+        self.complete()
         self.assertEqual(self.cutover().returncode, 0)
         writes = """
             INSERT INTO account (name) VALUES ('Zoë') RETURNING name; SELECT currval('usr_id_seq');
             INSERT INTO parts VALUES (1, 'Zoë') RETURNING name;
             INSERT INTO pay (v) VALUES (7); TABLE audit; SELECT currval(pg_get_serial_sequence('pay', 'id'));
         """
-        expected = ["zoe", "1", "Zoë", "7", "50"]
+        expected = ["ZOE", "1", "Zoë", "7", "50"]
         self.assertEqual([self.on(server, writes) for server in (self.source, self.target)], [expected] * 2)
 
     def test_one_script_completes_many_tables_and_no_foreign_key_leads_to_an_excluded_one(self):
         tables = (f"CREATE TABLE t{n} (id serial PRIMARY KEY, log int REFERENCES log)" for n in range(100))
         self.on(self.source, "CREATE TABLE log (id int PRIMARY KEY); " + "; ".join(tables))
         self.node.cli("sql", "--wait", self.statement(**{"tables.exclude": f"{self.name}.log"}))
-        script = self.cutover("--dry-run").stdout
+        script = self.cutover("--dry-run", "--allow-missing").stdout
         self.assertGreater(len(script), 2**15)
         self.on(self.target, script)
-        self.assertIn("100 sequences are set", self.node.cli("job", "cutover", self.name))
+        self.assertIn("100 sequences are set", self.node.cli("job", "cutover", self.name, "--allow-missing"))
 
     def test_what_only_the_target_has_or_has_otherwise_is_a_difference(self):
         self.both("CREATE TABLE t (id serial PRIMARY KEY, n int DEFAULT 1, m int)")

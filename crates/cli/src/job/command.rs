@@ -31,15 +31,18 @@ pub(crate) async fn run(connect: &Connect, job: &Job, operation: Operation) -> D
         sleep(POLL).await;
         let Job { status, revision, .. } = jobs::describe_one(&admin, name).await?;
         if let Some(receipt) = status.receipt.filter(|receipt| receipt.id == id) {
-            if receipt.script.is_empty() && !is_cutover {
-                say(&visible(&receipt.summary))?;
+            let printed = if receipt.script.is_empty() && !is_cutover {
+                say(&visible(&receipt.summary))
             } else {
                 // The output is a script, so the summary is a comment. The body of a function may have tabs.
                 let line = |line: &str| Vec::from_iter(line.split('\t').map(visible)).join("\t");
                 let lines = Vec::from_iter(receipt.script.lines().map(line));
-                say(format!("-- {}\n{}", visible(&receipt.summary), lines.join("\n")).trim_end())?;
-            }
-            let Some((last, others)) = receipt.problems.split_last() else { return Ok(()) };
+                say(format!("-- {}\n{}", visible(&receipt.summary), lines.join("\n")).trim_end())
+            };
+            // A closed output ends a command with 0, which must neither hide a problem nor cut a cut-over short.
+            let Some((last, others)) = receipt.problems.split_last() else {
+                return if is_cutover { Ok(()) } else { printed };
+            };
             others.iter().for_each(|problem| note(&format!("error: {}", visible(problem))));
             return Err(Failure::failed(visible(last)));
         }

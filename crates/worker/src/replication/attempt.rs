@@ -378,9 +378,14 @@ impl<'a, 'm> Attempt<'a, 'm> {
             (Some(Operation::Cutover { .. }), ..) if self.cx.task.level < jobs::REVISION_LEVEL => {
                 refusal(&format!("a cut-over needs ottla.version {}: {FINALIZE}", jobs::REVISION_LEVEL))
             }
-            (Some(&Operation::Cutover { is_dry_run }), Some(snapshot), Some(target)) => {
+            (Some(&Operation::Cutover { is_dry_run, allows_missing }), Some(snapshot), Some(target)) => {
                 let rows = verification.run(catalog, snapshot)?;
-                self.cutover = Some(Cutover::compare(rows, catalog, (&self.source, target), is_dry_run)?);
+                self.cutover = Some(Cutover::compare(
+                    rows,
+                    catalog,
+                    (&self.source, target),
+                    (is_dry_run, allows_missing),
+                )?);
                 None
             }
             (Some(Operation::Cutover { .. }), ..) => {

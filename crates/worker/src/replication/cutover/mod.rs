@@ -20,8 +20,10 @@ const QUIET: Duration = Duration::from_secs(1);
 const HAS_OPEN_WRITES: &str = "
     EXISTS (SELECT FROM pg_stat_activity WHERE datname = current_database() AND backend_xid IS NOT NULL AND usesysid IS NOT NULL
             UNION ALL SELECT FROM pg_prepared_xacts WHERE database = current_database())";
-const NOT_COMPARED: &str = "Not compared: views, policies, privileges, owners, comments, large objects, replica identities, \
-    the functions, types and extensions that no table uses, and tables that are not replicated, with the foreign keys to them";
+const NOT_COMPARED: &str = "Not compared: privileges, owners, comments, large objects, storage options, replica identities, \
+    event triggers, the definitions of views and of tables and types that are not replicated, and schemas whose tables are all left out";
+const DUMP: &str =
+    "pg_dump --schema-only --no-owner --no-publications --exclude-schema=_ottla SOURCE | psql TARGET";
 
 /// One whose comparison is done.
 pub(super) struct Cutover {
@@ -32,7 +34,8 @@ pub(super) struct Cutover {
     sequences: Vec<Sequence>,
     /// Their values in the source at the comparison.
     values: Vec<String>,
-    lacking: Vec<String>,
+    /// The number of the objects that the target may lack.
+    waived: usize,
     is_dry_run: bool,
 }
 
@@ -42,7 +45,7 @@ impl Cutover {
         mut report: Report,
         catalog: &Catalog,
         (source, target): (&Source<'_>, &Target<'_>),
-        is_dry_run: bool,
+        (is_dry_run, allows_missing): (bool, bool),
     ) -> Result<Self, Halt> {
         let (Source(database), cx) = (source, source.0.cx);
         cx.begin("comparing the schemas");
@@ -50,21 +53,32 @@ impl Cutover {
             target.transact(|own| objects::compare(catalog, database, own)).and_then(|differences| {
                 values(database, &differences.sequences).map(|values| (differences, values))
             });
-        let (Differences { removals, additions, sequences, lacking }, values) =
+        let (Differences { removals, additions, sequences, missing }, values) =
             unless_failed(compared, "the schemas are unchecked", &mut report)?;
         report.statements = [removals, report.statements, additions].concat();
         report
             .problems
             .extend(catalog.values().filter_map(|shape| other_order(shape, target.table(&shape.name)?)));
-        if !report.statements.is_empty() {
+        if !missing.is_empty() && !allows_missing {
+            // The statements may need these.
+            report.statements = Vec::from_iter(
+                missing.iter().map(|name| format!("-- Missing: {name}").replace(['\n', '\r'], " ")),
+            );
+            report.problems.push(format!(
+                "the target lacks the {} listed objects: `{DUMP}` creates them, with errors for those that exist, and ALTER DATABASE \
+                 makes a setting. Add --allow-missing for those that the application does not need",
+                missing.len()
+            ));
+        } else if !report.statements.is_empty() {
             report.problems.push("the schemas differ: run the printed statements in the target".to_owned());
         }
+        let waived = if allows_missing { missing.len() } else { 0 };
         cx.begin("checking that writes to the source have stopped");
         cx.sleep(QUIET)?;
         let has_seen_writes = database.holds(HAS_OPEN_WRITES)?;
         cx.sleep(QUIET)?;
         let end_lsn = source.end_of_wal()?;
-        Ok(Self { end_lsn, has_seen_writes, report, sequences, values, lacking, is_dry_run })
+        Ok(Self { end_lsn, has_seen_writes, report, sequences, values, waived, is_dry_run })
     }
 
     /// Sets the sequences, unless anything is wrong. `probe` is that of the compared catalog.
@@ -74,7 +88,7 @@ impl Cutover {
         source: &Source<'_>,
         target: &Target<'_>,
     ) -> Result<Report, Halt> {
-        let Self { has_seen_writes, mut report, sequences, values: before, lacking, is_dry_run, .. } = self;
+        let Self { has_seen_writes, mut report, sequences, values: before, waived, is_dry_run, .. } = self;
         if has_seen_writes
             || values(&source.0, &sequences)? != before
             || source.probe()?.fingerprint != probe.fingerprint
@@ -90,16 +104,11 @@ impl Cutover {
         }
         if report.problems.is_empty() {
             let verb = if is_dry_run { "would be" } else { "are" };
+            let but = if waived > 0 { format!(", but for {waived} missing objects") } else { String::new() };
             report.summary +=
-                &format!(", and so are their schemas. {} sequences {verb} set", sequences.len());
+                &format!(", and so are their schemas{but}. {} sequences {verb} set", sequences.len());
         }
         report.summary += &format!(". {NOT_COMPARED}");
-        if !lacking.is_empty() && report.statements.is_empty() {
-            report.summary += &format!(
-                ". Of those, the target lacks the {}. `pg_dump --schema-only` of the source has their statements",
-                lacking.join("; the ")
-            );
-        }
         Ok(report)
     }
 }

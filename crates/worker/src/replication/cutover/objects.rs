@@ -1,17 +1,23 @@
-//! Compares what two databases have around their tables: types, defaults, constraints, indexes, triggers, rules and sequences.
+//! Compares what two databases have around their tables: types, defaults, constraints, indexes, triggers, rules, policies and sequences.
+//!
+//! PostgreSQL does not record what a function or an application uses, so every other object of their schemas has to exist too.
 
 use crate::replication::catalog;
 use crate::replication::database::Database;
 use crate::replication::halt::Halt;
 use crate::replication::shape::Catalog;
 use serde::Deserialize;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-/// It continues a `WITH` that has the oids of the tables as `chosen`.
+/// It continues a `WITH` that has the oids of the tables as `chosen`, and those of the schemas to list as `scope`.
 const OBJECTS: &str = include_str!("objects.sql");
-/// The kinds and names of the objects that only applications may need.
-const OTHERS: &str = include_str!("others.sql");
-const NAMES_MAX: usize = 5;
+const ALL_SCHEMAS: &str =
+    "SELECT oid FROM pg_namespace WHERE nspname !~ '^(pg_|information_schema$|_ottla$)'";
+/// A schema whose tables are all left out belongs to another application.
+const IS_OWN_SCHEMA: &str = "oid NOT IN (SELECT relnamespace FROM pg_class WHERE relkind IN ('r', 'p') \
+    EXCEPT SELECT relnamespace FROM pg_class JOIN chosen ON id = oid)";
+/// The rank of the objects that are only looked up by their names.
+const BY_NAME: u8 = 0;
 /// The temporary table on which a target prints an object of the source.
 const STAND_IN: &str = "SELECT 'pg_temp._ottla'::regclass::oid";
 
@@ -32,6 +38,8 @@ struct Object {
     removal: Option<String>,
     /// Whether a target that has it alone gives the same results.
     is_harmless: bool,
+    /// Whether a table uses it directly. Only then does a statement create it.
+    is_needed: bool,
     /// The statement that creates the stand-in for its owner, and the name of that.
     stand_in: Option<(String, String)>,
     sequence: Option<String>,
@@ -48,8 +56,8 @@ pub(super) struct Differences {
     pub(super) removals: Vec<String>,
     pub(super) additions: Vec<String>,
     pub(super) sequences: Vec<Sequence>,
-    /// For each kind of the other objects, those that only the source has.
-    pub(super) lacking: Vec<String>,
+    /// The kinds and names of the objects that only the source has, and that no statement here creates.
+    pub(super) missing: Vec<String>,
 }
 
 impl Object {
@@ -62,8 +70,10 @@ impl Object {
     }
 }
 
-fn read(database: &Database<'_>, chosen: &str) -> Result<Objects, Halt> {
-    let all: Vec<Object> = database.json(&format!("WITH RECURSIVE chosen(id) AS ({chosen}), {OBJECTS}"))?;
+fn read(database: &Database<'_>, chosen: &str, in_scope: &str) -> Result<Objects, Halt> {
+    let all: Vec<Object> = database.json(&format!(
+        "WITH RECURSIVE chosen(id) AS ({chosen}), scope AS ({ALL_SCHEMAS} AND {in_scope}), {OBJECTS}"
+    ))?;
     Ok(all.into_iter().map(|own| ((own.rank, own.owner.clone(), own.name.clone()), own)).collect())
 }
 
@@ -74,11 +84,15 @@ pub(super) fn compare(
     target: &Database<'_>,
 ) -> Result<Differences, Halt> {
     let chosen = catalog::named(catalog.keys());
-    let (wanted, mut present) = (read(source, &chosen)?, read(target, &chosen)?);
+    let (wanted, mut present) = (read(source, &chosen, IS_OWN_SCHEMA)?, read(target, &chosen, "true")?);
     let (mut differences, mut replaced) = (Differences::default(), Objects::new());
     for (key, object) in wanted {
         let Some(own) = present.remove(&key) else {
-            differences.additions.push(object.creation(&object.owner));
+            match (object.rank, object.is_needed) {
+                (BY_NAME, false) => differences.missing.push(object.name),
+                (BY_NAME, true) | (_, false) => {}
+                (_, true) => differences.additions.push(object.creation(&object.owner)),
+            }
             continue;
         };
         if let Some((in_source, in_target)) = object.sequence.clone().zip(own.sequence.clone()) {
@@ -91,20 +105,7 @@ pub(super) fn compare(
     }
     replaced.extend(present.into_iter().filter(|(_, own)| !own.is_harmless));
     differences.removals = replaced.into_values().rev().filter_map(|own| own.removal).collect();
-    differences.lacking = lacking(source, target)?;
     Ok(differences)
-}
-
-fn lacking(source: &Database<'_>, target: &Database<'_>) -> Result<Vec<String>, Halt> {
-    let read = |database: &Database<'_>| database.json::<(String, String)>(OTHERS).map(BTreeSet::from_iter);
-    let (wanted, present) = (read(source)?, read(target)?);
-    let all = Vec::from_iter(wanted.difference(&present));
-    let list = |kind: &[&(String, String)]| {
-        let names = Vec::from_iter(kind.iter().take(NAMES_MAX).map(|(_, name)| &name[..])).join(", ");
-        let rest = kind.len().saturating_sub(NAMES_MAX);
-        format!("{} {names}{}", kind[0].0, if rest > 0 { format!(" and {rest} more") } else { String::new() })
-    };
-    Ok(all.chunk_by(|one, other| one.0 == other.0).map(list).collect())
 }
 
 /// Whether the target would have its own object after creating that of the source. The text of an expression depends on
@@ -114,7 +115,7 @@ fn prints_as(object: &Object, own: &Object, target: &Database<'_>) -> Result<boo
     target.run("SAVEPOINT probe")?;
     let printed = match target.run(&format!("{statement}; {}", object.creation(stand_in))) {
         Err(Halt::Wait(_)) => Objects::new(),
-        created => created.and_then(|()| read(target, STAND_IN))?,
+        created => created.and_then(|()| read(target, STAND_IN, "false"))?,
     };
     target.run("ROLLBACK TO probe; RELEASE probe")?;
     let is_new = |new: &&Object| new.owner.ends_with(stand_in.trim_start_matches("pg_temp."));

@@ -33,23 +33,16 @@ triggers AS (
 rules AS (
   SELECT r.oid, owner, stand_in, rulename, ev_enabled, rtrim(pg_get_ruledef(r.oid), ';') AS definition
   FROM tables JOIN pg_rewrite r ON ev_class = tables.oid),
--- PostgreSQL does not record what the body of a function uses, so any of these whose name is a word in it counts.
-named AS (
-  SELECT tableoid AS classid, oid AS objid, lower(proname) AS word FROM pg_proc
-  WHERE oid >= 16384 AND pronamespace::regnamespace::text <> '_ottla'
-  UNION ALL SELECT tableoid, oid, lower(typname) FROM pg_type WHERE oid >= 16384 AND typtype = 'b'),
+policies AS (
+  SELECT p.*, owner, stand_in FROM tables JOIN pg_policy p ON polrelid = tables.oid),
 needed(classid, objid) AS (
-  SELECT refclassid, refobjid FROM pg_depend JOIN (
+  SELECT DISTINCT refclassid, refobjid FROM pg_depend JOIN (
     SELECT 'pg_attrdef'::regclass, oid FROM defaults UNION ALL SELECT 'pg_constraint'::regclass, oid FROM constraints
     UNION ALL SELECT 'pg_class'::regclass, oid FROM indexes UNION ALL SELECT 'pg_trigger'::regclass, oid FROM triggers
     UNION ALL SELECT 'pg_rewrite'::regclass, oid FROM rules UNION ALL SELECT 'pg_type'::regclass, oid FROM domains
+    UNION ALL SELECT 'pg_policy'::regclass, oid FROM policies
   ) users(classid, objid) USING (classid, objid)
-  WHERE refobjid >= 16384
-  UNION
-  SELECT used.* FROM needed JOIN pg_proc p ON (p.tableoid, p.oid) = (classid, objid), LATERAL (
-    SELECT named.classid, named.objid FROM named WHERE word = ANY (regexp_split_to_array(lower(p.prosrc), '\W+'))
-    UNION ALL SELECT refclassid, refobjid FROM pg_depend d WHERE (d.classid, d.objid) = (p.tableoid, p.oid) AND refobjid >= 16384) used
-  WHERE (p.tableoid, p.oid) NOT IN (SELECT members.classid, members.objid FROM members)),
+  WHERE refobjid >= 16384),
 members AS (SELECT classid, objid, refobjid AS extension FROM pg_depend WHERE deptype = 'e'),
 -- Those that a table owns or uses, and those beside it that only applications use.
 sequences AS (
@@ -71,7 +64,8 @@ objects(rank, owner, name, before, after, removal, is_harmless, stand_in, sequen
   UNION ALL
   SELECT 2, '', p.oid::regprocedure::text, format('CREATE SCHEMA IF NOT EXISTS %s; ', pronamespace::regnamespace),
     rtrim(pg_get_functiondef(p.oid), E'\n'), NULL, true, NULL, NULL
-  FROM pg_proc p WHERE prokind <> 'a' AND (p.tableoid, p.oid) IN (TABLE needed EXCEPT SELECT classid, objid FROM members)
+  FROM pg_proc p WHERE prokind <> 'a' AND (p.tableoid, p.oid) NOT IN (SELECT classid, objid FROM members)
+    AND ((p.tableoid, p.oid) IN (TABLE needed) OR pronamespace IN (TABLE scope))
   UNION ALL
   SELECT 3, name, 'exists', format('CREATE SCHEMA IF NOT EXISTS %s; CREATE SEQUENCE IF NOT EXISTS ', relnamespace::regnamespace),
     '', 'DROP SEQUENCE ' || name, owner IS NULL, NULL, name
@@ -135,10 +129,44 @@ objects(rank, owner, name, before, after, removal, is_harmless, stand_in, sequen
   SELECT 14, owner, 'rule ' || rulename, parts[1], parts[2], format('DROP RULE %I ON %s', rulename, owner), false, stand_in, NULL
   FROM rules, regexp_match(definition, '^(.*? AS\s+ON \w+ TO )(?:(?:\w+|"(?:[^"]|"")*")\.)?(?:[^\s"]+|"(?:[^"]|"")*")(\s.*)$') parts
   UNION ALL
+  SELECT 14, owner, 'policy ' || polname, format('CREATE POLICY %I ON ', polname),
+    format(' AS %s FOR %s TO %s', CASE WHEN polpermissive THEN 'PERMISSIVE' ELSE 'RESTRICTIVE' END,
+      CASE polcmd WHEN 'r' THEN 'SELECT' WHEN 'a' THEN 'INSERT' WHEN 'w' THEN 'UPDATE' WHEN 'd' THEN 'DELETE' ELSE 'ALL' END,
+      (SELECT string_agg(CASE id WHEN 0 THEN 'PUBLIC' ELSE id::regrole::text END, ', ' ORDER BY id::regrole::text) FROM unnest(polroles) id))
+      || coalesce(' USING (' || pg_get_expr(polqual, polrelid) || ')', '')
+      || coalesce(' WITH CHECK (' || pg_get_expr(polwithcheck, polrelid) || ')', ''),
+    format('DROP POLICY %I ON %s', polname, owner), false, stand_in, NULL
+  FROM policies
+  UNION ALL
+  SELECT 14, owner, verb || ' row security', 'ALTER TABLE ', format(' %s ROW LEVEL SECURITY', verb),
+    format('ALTER TABLE %s %s ROW LEVEL SECURITY', owner, undo), false, NULL, NULL
+  FROM tables JOIN pg_class c USING (oid),
+    LATERAL (VALUES ('ENABLE', 'DISABLE', relrowsecurity), ('FORCE', 'NO FORCE', relforcerowsecurity)) flags(verb, undo, is_set)
+  WHERE is_set
+  UNION ALL
   -- Switching the trigger of a table switches those of its partitions too.
   SELECT rank, owner, name, 'ALTER TABLE ',
     format(' %s %s', CASE state WHEN 'D' THEN 'DISABLE' WHEN 'A' THEN 'ENABLE ALWAYS' WHEN 'R' THEN 'ENABLE REPLICA' ELSE 'ENABLE' END, name),
     NULL, true, NULL, NULL
   FROM (SELECT 15 + is_inherited::int, owner, format('TRIGGER %I', tgname), tgenabled FROM triggers
-    UNION ALL SELECT 15, owner, format('RULE %I', rulename), ev_enabled FROM rules) switches(rank, owner, name, state))
-SELECT to_json(objects) FROM objects
+    UNION ALL SELECT 15, owner, format('RULE %I', rulename), ev_enabled FROM rules) switches(rank, owner, name, state)),
+-- What is only looked up by its name: everything else in the schemas, casts, and the settings that change what a statement means.
+others(name, is_needed) AS (
+  SELECT (SELECT type || ' ' || identity FROM pg_identify_object(classid, objid, 0)),
+    classid IN ('pg_proc'::regclass, 'pg_extension'::regclass)
+      AND ((classid, objid) IN (TABLE needed) OR objid IN (SELECT extension FROM needed JOIN members USING (classid, objid)))
+  FROM (SELECT classid, objid FROM pg_depend WHERE refclassid = 'pg_namespace'::regclass AND refobjid IN (TABLE scope) AND deptype = 'n'
+      AND classid <> 'pg_statistic_ext'::regclass
+    UNION ALL SELECT tableoid, oid FROM pg_cast WHERE oid >= 16384 AND EXISTS (TABLE scope)
+    EXCEPT SELECT classid, objid FROM pg_depend WHERE deptype IN ('e', 'i') AND objsubid = 0
+    EXCEPT SELECT 'pg_class'::regclass, seqrelid FROM pg_sequence) found
+  UNION ALL
+  SELECT 'setting ' || setting, false FROM pg_db_role_setting, unnest(setconfig) setting
+  WHERE setrole = 0 AND setdatabase = (SELECT oid FROM pg_database WHERE datname = current_database())
+    AND setting ~* '^(search_path|timezone|datestyle|default_text_search_config)=')
+SELECT to_jsonb(objects) || jsonb_build_object('is_needed',
+  rank <> 2 OR name IN (SELECT objid::regprocedure::text FROM needed WHERE classid = 'pg_proc'::regclass))
+FROM objects
+UNION ALL
+SELECT jsonb_build_object('rank', 0, 'owner', '', 'name', name, 'before', '', 'after', '', 'is_harmless', true, 'is_needed', is_needed)
+FROM others
