@@ -262,5 +262,5 @@ fn the_schema_the_publication_and_tls_are_those_of_the_options() {
     assert_eq!(psql(publications), "shared");
     // This server has no TLS, and the job does not continue without it.
     node.script(&job("encrypted", ", 'debezium.database.sslmode' = 'verify-full'"), &[]);
-    node.becomes("encrypted", "waiting", "does not support SSL");
+    node.becomes("encrypted", "waiting", "does not support TLS");
 }
