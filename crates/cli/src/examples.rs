@@ -31,6 +31,7 @@ ottla job pause totals
 ottla job resume totals
 ottla job export totals > totals.sql
 ottla job skip report
+ottla job dismiss totals
 ottla job verify shop
 ottla job recopy shop public.orders
 ottla job cutover shop --dry-run

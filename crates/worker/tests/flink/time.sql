@@ -83,3 +83,7 @@ SELECT id, TO_TIMESTAMP(DATE_FORMAT(t3, 'yyyy-MM-dd''T''HH:mm:ss.SSS') || 'Z', '
   TO_TIMESTAMP(DATE_FORMAT(t3, 'yyyy-MM-dd''T''HH:mm:ss') || '+02:00', 'yyyy-MM-dd''T''HH:mm:ss''+02:00''') AS iso,
   TO_TIMESTAMP(DATE_FORMAT(t3, 'dd/MMM/yyyy:HH:mm:ss') || ' -0700', 'dd/MMM/yyyy:HH:mm:ss Z') AS nginx
 FROM times;
+
+-- An offset in quotes is a literal.
+SELECT id, TO_TIMESTAMP(DATE_FORMAT(t3, 'yyyy-MM-dd''T''HH:mm:ss') || '+02:00', 'yyyy-MM-dd''T''HH:mm:ss''+02:00''') AS iso
+FROM times;
