@@ -192,6 +192,8 @@ pub struct Table {
     pub has_watermark: bool,
     /// Whether its watermark advances with the wall clock while it is idle.
     pub advances_when_idle: bool,
+    /// Whether the watermark is held until the records that it has at the start are read.
+    pub waits_for_backlog: bool,
     /// Its idle timeout, if that is set. Zero means never.
     pub(crate) idle_millis: Option<i64>,
     /// The field that is its event time, or `$rowtime`. `None` if that is computed.
@@ -249,6 +251,7 @@ impl Table {
             has_watermark: false,
             delay_millis: None,
             advances_when_idle: false,
+            waits_for_backlog: true,
             idle_millis: None,
             event_time: Some(Hidden::Rowtime.name().to_owned()),
             start: Start::Earliest,

@@ -129,6 +129,9 @@ impl Table {
             "ottla.watermark.advance-when-idle" => {
                 self.advances_when_idle = option.choose(&[("true", true), ("false", false)])?
             }
+            "ottla.watermark.wait-for-backlog" => {
+                self.waits_for_backlog = option.choose(&[("true", true), ("false", false)])?
+            }
             "scan.watermark.idle-timeout" => self.idle_millis = Some(option.millis()?),
             _ => return Ok(false),
         }

@@ -87,7 +87,7 @@ pub(crate) struct Pipeline<'a> {
     pub(crate) keeps_rows: bool,
     /// Without one, inferred columns stay as they are.
     pub(crate) widener: Option<Widener<'a>>,
-    /// The ends of the initial backlog in the topics without a declared watermark, until it is read.
+    /// The ends of the initial backlog in the topics with a watermark, until it is read.
     backlog: BTreeMap<String, Offsets>,
     pub(crate) downtime: Option<Downtime>,
 }
@@ -141,8 +141,8 @@ impl<'a> Pipeline<'a> {
         self.inputs.iter().map(|input| &input.table).collect()
     }
 
-    /// Begins to follow its topics, at `progress` or where their options say. A default watermark does not advance
-    /// until the initial backlog is read, because the user has not chosen its delay.
+    /// Begins to follow its topics, at `progress` or where their options say. The watermark does not advance
+    /// until the initial backlog is read, so that the result for those records is that of a query that ends.
     pub(crate) fn open_streams<'c>(
         &mut self,
         cluster: &'c Cluster,
@@ -152,7 +152,7 @@ impl<'a> Pipeline<'a> {
         self.watermarked().for_each(|topic| streams.watch_writes(topic));
         for Input { table, has_watermark, .. } in &self.inputs {
             if *has_watermark
-                && !table.has_watermark
+                && table.waits_for_backlog
                 && table.connector.is_topic()
                 && self.watermarks.current() == START
             {

@@ -52,7 +52,7 @@ fn local_times_may_be_ahead_and_losses_are_reported_everywhere() {
         .map(|minutes| format!("(TIMESTAMPADD(MINUTE, {minutes}, LOCALTIMESTAMP))"))
         .join(", ");
     node.start(&format!(
-        "CREATE TABLE t {TIMED}; INSERT INTO t VALUES {times};
+        "CREATE TABLE t {TIMED} WITH ('ottla.watermark.wait-for-backlog' = 'false'); INSERT INTO t VALUES {times};
          CREATE TABLE counts AS SELECT COUNT(*) AS n FROM t GROUP BY TUMBLE(ts, INTERVAL '10' SECOND)"
     ));
     node.shows("SELECT n, $rowtime > NOW() + INTERVAL '7' HOUR FROM counts", "1,true");

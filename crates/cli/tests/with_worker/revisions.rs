@@ -184,6 +184,25 @@ fn no_record_of_the_initial_backlog_is_late_for_the_default_watermark() {
 }
 
 #[test]
+fn a_declared_watermark_waits_for_the_initial_backlog_unless_it_is_told_otherwise() {
+    let node = Node::new(&[]);
+    let times = ["10:00:05", "10:05:05", "10:00:30", "10:09:05"];
+    node.say("produce t", &times.map(|time| format!("{{\"ts\":\"2026-01-01 {time}\"}}\n")).concat());
+    for (name, options, counts) in
+        [("held", "", "2 1"), ("eager", "WITH ('ottla.watermark.wait-for-backlog' = 'false')", "1 1")]
+    {
+        node.start(&format!(
+            "CREATE TABLE t (ts TIMESTAMP(3), WATERMARK FOR ts AS ts - INTERVAL '5' SECOND) {options};
+             CREATE TABLE {name} AS SELECT window_end, COUNT(*) AS n
+             FROM TUMBLE(TABLE t, DESCRIPTOR(ts), INTERVAL '1' MINUTE) GROUP BY window_start, window_end"
+        ));
+        node.shows(&format!("SELECT n FROM {name} ORDER BY window_end"), counts);
+    }
+    assert_eq!(node.job("held")["dead_letters"], 0);
+    node.warns("eager", "late-records", "1 ");
+}
+
+#[test]
 fn a_row_that_is_too_large_leaves_the_previous_one() {
     let node = Node::new(&[]);
     node.say("topic create latest --config cleanup.policy=compact --config max.message.bytes=2000", "");
