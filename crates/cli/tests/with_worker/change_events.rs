@@ -196,6 +196,48 @@ fn events_that_could_change_another_row_or_count_twice_are_refused() {
     }
 }
 
+/// Each case is two events that insert the same row.
+#[test]
+fn repeated_events_of_the_other_formats_are_refused_too() {
+    let node = Node::new(&[]);
+    let (repeated, snapshot) =
+        ("delivered twice. Add the source table's key", "second or incremental snapshot");
+    let canal = |rest| format!(r#""type":"INSERT","data":[{{"n":"1"}}],{rest}"#);
+    let ogg = |pos| format!(r#""op_type":"I","after":{{"n":1}},"primary_keys":["n"],"pos":"{pos}""#);
+    let maxwell = |rest| format!(r#""type":"insert","data":{{"n":1}},"ts":5,{rest}"#);
+    let bootstrap = |ts| format!(r#""type":"bootstrap-insert","data":{{"n":1}},"ts":{ts}"#);
+    let cases = [
+        (
+            "canal",
+            [r#""pkNames":["n"],"es":5,"id":1,"ts":6"#, r#""pkNames":["n"],"es":5,"id":2,"ts":9"#].map(canal),
+            repeated,
+        ),
+        ("canal", [r#""pkNames":null,"es":5"#; 2].map(canal), "1 1"),
+        ("ogg", [7, 7].map(ogg), repeated),
+        ("ogg", [7, 8].map(ogg), "1 1"),
+        ("maxwell", [r#""xid":3,"commit":true"#; 2].map(maxwell), repeated),
+        ("maxwell", [r#""xid":3,"xoffset":0"#, r#""xid":3,"commit":true"#].map(maxwell), "1 1"),
+        ("maxwell", [5, 9].map(bootstrap), repeated),
+        ("maxwell", [maxwell(r#""xid":3"#), bootstrap(9)], snapshot),
+    ];
+    for (at, (format, events, expected)) in cases.into_iter().enumerate() {
+        let key = if format == "maxwell" { r#"{"database":"shop","table":"t","pk.n":1}"# } else { "" };
+        node.topics(&format!("t{at}"), 1);
+        node.write(&format!("t{at}"), &events.each_ref().map(|event| format!("0|1|{key}|{{{event}}}")));
+        let query = |clause| {
+            node.query(&format!(
+                "CREATE TABLE t{at} (n INT{clause}) WITH ('format' = '{format}-json'); SELECT * FROM t{at}"
+            ))
+        };
+        let (said, clause) = (query(""), ", PRIMARY KEY (`n`) NOT ENFORCED");
+        assert!(
+            said == expected || (said.contains(expected) && said.contains(&clause[2..])),
+            "{events:?}: {said}"
+        );
+        assert_eq!(query(clause), "1");
+    }
+}
+
 #[test]
 fn a_column_that_change_events_have_lost_is_reported() {
     let node = Node::new(&[]);

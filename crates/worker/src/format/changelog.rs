@@ -4,6 +4,7 @@ pub(crate) use super::debezium::{Event, Snapshot};
 
 use super::debezium::{self, member};
 use super::json::read::with_escaped_controls;
+use super::position::Position;
 use super::schemas::{Payload, Schemas};
 use crate::record::Record;
 use arrow::datatypes::TimeUnit;
@@ -22,6 +23,8 @@ pub(crate) struct Changelog {
     included: Vec<(&'static str, Regex)>,
     topic: String,
     encoding: Encoding,
+    /// A primary key makes a repeated event harmless.
+    has_primary_key: bool,
     /// The source tables of which this worker has read rows.
     tables: RefCell<BTreeSet<String>>,
 }
@@ -59,6 +62,7 @@ impl Changelog {
             included,
             topic: table.topic.clone(),
             encoding: table.value.clone(),
+            has_primary_key: !table.key.is_empty(),
             tables: RefCell::default(),
             columns: debezium::Columns::of(table),
             metadata: table.event_metadata().iter().map(|field| field.name().clone()).collect(),
@@ -130,10 +134,15 @@ impl Changelog {
             rows(old),
             member(whole, kind).and_then(JsonText::string).ok_or_else(invalid)?.to_uppercase(),
         );
+        let is_snapshot = kind == "BOOTSTRAP-INSERT" && !self.has_primary_key;
+        let position =
+            if self.has_primary_key { None } else { Position::of_event(self.envelope, whole, is_snapshot) };
         let event = |before: Option<String>, after| Event {
             has_predecessor: before.is_some(),
             before,
             after,
+            position: position.clone(),
+            snapshot: is_snapshot.then_some(Snapshot::Whole),
             ..Event::default()
         };
         let table = member(whole, "table").map_or("", JsonText::raw);

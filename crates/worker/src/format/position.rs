@@ -1,6 +1,8 @@
-//! The position of a change in its database's log, from the `source` of Debezium's event.
+//! The position of a change in its database's log.
 
+use super::debezium::member;
 use formats::json_text::JsonText;
+use sql::Envelope;
 
 /// The members that say where a change is in the log of MySQL, PostgreSQL, Oracle, SQL Server or Db2, the most significant first.
 /// Others, such as `sequence`, can differ after a restart of the connector.
@@ -29,7 +31,7 @@ pub(crate) struct Position {
 }
 
 impl Position {
-    /// `None` if a `source` has none.
+    /// `None` if Debezium's `source` has none.
     pub(super) fn of(source: JsonText<'_>, processed: Option<u64>) -> Option<Self> {
         let members = source.members()?.filter(|(_, value)| !value.is_null());
         let members =
@@ -48,6 +50,29 @@ impl Position {
             own.order.extend([u8::try_from(value.len()).unwrap_or(u8::MAX)].into_iter().chain(value.bytes()));
         }
         Some(own)
+    }
+
+    /// That of an event of Canal, GoldenGate or Maxwell, if it has one. It has no order.
+    pub(super) fn of_event(envelope: Envelope, event: JsonText<'_>, is_snapshot: bool) -> Option<Self> {
+        let get = |name: &&str| member(event, name).map(JsonText::raw);
+        let (required, identity): (&[&str], &[&str]) = match envelope {
+            _ if is_snapshot => (&[], &[]),
+            // Canal has only the time, which is enough if the source table has a key and so no equal rows.
+            Envelope::Canal => {
+                member(event, "pkNames")?.items()?.next()?;
+                (&["es"], &["es", "gtid"])
+            }
+            Envelope::Maxwell => (&["xid"], &["ts", "xid", "xoffset"]),
+            Envelope::Ogg => (&["pos"], &["pos"]),
+            Envelope::Debezium | Envelope::DebeziumAvro => return None,
+        };
+        let joined =
+            |names: &[&str]| names.iter().flat_map(|name| [get(name).unwrap_or_default(), ","]).collect();
+        required.iter().all(|name| get(name).is_some()).then(|| Self {
+            table: joined(&["database", "table"]),
+            identity: joined(identity),
+            ..Self::default()
+        })
     }
 }
 

@@ -4,6 +4,8 @@ use crate::format::{Payload, Schemas};
 use crate::record::Record;
 use serde_json::Value;
 
+const KEY_LISTS: [&str; 3] = ["pkNames", "primary_keys", "primary_key_columns"];
+
 #[derive(Clone, Copy)]
 pub(super) enum Ambiguity {
     NoBefore,
@@ -34,9 +36,23 @@ impl Ambiguity {
     }
 }
 
-/// Debezium's record key usually has the columns of the primary key.
+/// The columns of the source's primary key. Canal, GoldenGate and Maxwell can list them in the event, and Debezium and Maxwell
+/// usually have them in the record key.
 fn key_columns(record: &Record, schemas: &Schemas<'_>) -> Option<String> {
-    let key: Value = serde_json::from_str(&schemas.json(Payload::key(record)).ok()?).ok()?;
-    let members = key.get("payload").filter(|_| key.get("schema").is_some()).unwrap_or(&key).as_object()?;
-    Some(Vec::from_iter(members.keys().map(|name| format!("`{name}`"))).join(", "))
+    let parse = |payload| serde_json::from_str::<Value>(&schemas.json(payload).ok()?).ok();
+    let listed = || -> Option<Vec<String>> {
+        let event = parse(Payload::value(record))?;
+        let names = KEY_LISTS.iter().find_map(|name| event.get(name)?.as_array())?;
+        names.iter().map(|name| name.as_str().map(str::to_owned)).collect()
+    };
+    let of_record_key = || {
+        let key = parse(Payload::key(record))?;
+        let names =
+            key.get("payload").filter(|_| key.get("schema").is_some()).unwrap_or(&key).as_object()?.keys();
+        let maxwells =
+            Vec::from_iter(names.clone().filter_map(|name| Some(name.strip_prefix("pk.")?.to_owned())));
+        Some(if maxwells.is_empty() { names.cloned().collect() } else { maxwells })
+    };
+    let names = listed().or_else(of_record_key).filter(|names| !names.is_empty())?;
+    Some(Vec::from_iter(names.iter().map(|name| format!("`{name}`"))).join(", "))
 }
