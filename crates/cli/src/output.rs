@@ -44,11 +44,13 @@ pub(crate) fn show(output: Output, table: impl FnOnce() -> String, json: impl Fn
     }
 }
 
-/// Prints a line.
+/// Prints a line. A closed pipe, as after `| head`, neither ends the command nor changes its exit code.
 pub(crate) fn say(line: &str) -> Done {
     let mut out = io::stdout().lock();
-    writeln!(out, "{line}").and_then(|()| out.flush())?;
-    Ok(())
+    match writeln!(out, "{line}").and_then(|()| out.flush()) {
+        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(error.into()),
+        _ => Ok(()),
+    }
 }
 
 /// Tells people something that is no output. A reader that has gone away is no reason to stop.

@@ -513,8 +513,7 @@ fn print(report: &Report, output: Output, summary: &str) -> Done {
             ("errors", report.failures.iter().map(String::as_str).collect()),
         ])
     };
-    // A closed pipe must not hide a failure behind the exit code 0.
-    show(output, text, json).or_else(|failure| if failure.is_silent() { Ok(()) } else { Err(failure) })
+    show(output, text, json)
 }
 
 fn require_complete(report: &Report) -> Done {

@@ -26,23 +26,20 @@ pub(crate) async fn run(connect: &Connect, job: &Job, operation: Operation) -> D
         AlterSqlJobRequest { name: name.as_str().into(), definition, ..AlterSqlJobRequest::default() },
     )
     .await?;
-    let mut active_at = Instant::now();
+    let (mut active_at, mut state) = (Instant::now(), State::Running);
     loop {
         sleep(POLL).await;
         let Job { status, revision, .. } = jobs::describe_one(&admin, name).await?;
         if let Some(receipt) = status.receipt.filter(|receipt| receipt.id == id) {
-            let printed = if receipt.script.is_empty() && !is_cutover {
-                say(&visible(&receipt.summary))
+            if receipt.script.is_empty() && !is_cutover {
+                say(&visible(&receipt.summary))?;
             } else {
                 // The output is a script, so the summary is a comment. The body of a function may have tabs.
                 let line = |line: &str| Vec::from_iter(line.split('\t').map(visible)).join("\t");
                 let lines = Vec::from_iter(receipt.script.lines().map(line));
-                say(format!("-- {}\n{}", visible(&receipt.summary), lines.join("\n")).trim_end())
-            };
-            // A closed output ends a command with 0, which must neither hide a problem nor cut a cut-over short.
-            let Some((last, others)) = receipt.problems.split_last() else {
-                return if is_cutover { Ok(()) } else { printed };
-            };
+                say(format!("-- {}\n{}", visible(&receipt.summary), lines.join("\n")).trim_end())?;
+            }
+            let Some((last, others)) = receipt.problems.split_last() else { return Ok(()) };
             others.iter().for_each(|problem| note(&format!("error: {}", visible(problem))));
             return Err(Failure::failed(visible(last)));
         }
@@ -50,6 +47,12 @@ pub(crate) async fn run(connect: &Connect, job: &Job, operation: Operation) -> D
             return Err(Failure::failed(format!(
                 "job {name} has changed meanwhile, which withdraws the command"
             )));
+        }
+        if std::mem::replace(&mut state, status.state) != state && state == State::Waiting {
+            note(&format!(
+                "job {name} is waiting: {}",
+                visible(status.detail.as_deref().unwrap_or_default())
+            ));
         }
         let has_failed = status.state == State::Failed && revision > job.revision;
         if matches!(status.state, State::Running | State::Starting) {

@@ -2,8 +2,9 @@
 
 use super::connection::{self, admin};
 use super::flags::{Flags, unsupported};
-use super::report::{joined, say};
+use super::report::joined;
 use crate::connect::{Done, Failure};
+use crate::output::say;
 use client::{Acl, AclFilter, Admin, Operation, PatternType, Permission, ResourceType};
 use std::collections::BTreeSet;
 use std::io::{self, IsTerminal as _};

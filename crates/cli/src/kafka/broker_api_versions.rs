@@ -2,9 +2,9 @@
 
 use super::connection::Connection;
 use super::flags::Flags;
-use super::report::{joined, outcome, say};
+use super::report::{joined, outcome};
 use crate::connect::{Done, Failure};
-use crate::output::note;
+use crate::output::{note, say};
 use client::core::Target;
 use client::{Admin, BrokerDescription, ClusterSettings, ErrorCode};
 use wire::ApiKey;

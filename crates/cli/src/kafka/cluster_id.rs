@@ -2,8 +2,8 @@
 
 use super::connection::Connection;
 use super::flags::Flags;
-use super::report::say;
 use crate::connect::Done;
+use crate::output::say;
 
 pub(super) const FLAGS: &[&str] = &["bootstrap-server|b|bootstrap-controller|C= command-config|config|c="];
 

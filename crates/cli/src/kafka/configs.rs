@@ -2,8 +2,9 @@
 
 use super::connection::{self, admin, read_file};
 use super::flags::{Flags, parse, unsupported};
-use super::report::{joined, say};
+use super::report::joined;
 use crate::connect::{Done, Failure};
+use crate::output::say;
 use auth::sasl::scram::{ITERATIONS_MAX, ITERATIONS_MIN};
 use client::{
     Admin, AlterOp, ConfigEntry, ConfigResource, ConfigSource, QuotaEntity, ScramMechanism, Secret,

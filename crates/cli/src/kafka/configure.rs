@@ -2,9 +2,8 @@
 
 use super::connection::read_file;
 use super::flags::Flags;
-use super::report::say;
 use crate::connect::{Done, Failure};
-use crate::output::note;
+use crate::output::{note, say};
 use server::settings::{Rendered, has_kafka_variables, render, to_java_properties};
 
 /// Variables override the file `--base`. `--fallback` is the file for a container that has neither, and `--log-dirs` a

@@ -2,11 +2,11 @@
 
 use super::connection::{self, Connection};
 use super::flags::{Flags, missing, parse, unsupported};
-use super::report::{joined, outcome, say, table};
+use super::report::{joined, outcome, table};
 use crate::connect::{Done, Failure};
 use crate::group::reset::{self, Selection};
 use crate::group::{self, number};
-use crate::output::note;
+use crate::output::{note, say};
 use crate::place::Place;
 use admin::offset_reset::{Members, Plan, Position, ResetError, Scope, require_no_members};
 use client::{Admin, GroupDescription, GroupListing, GroupMember};

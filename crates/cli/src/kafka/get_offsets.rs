@@ -2,9 +2,9 @@
 
 use super::connection::admin;
 use super::flags::{Flags, parse, unsupported};
-use super::report::say;
 use super::topics::matching;
 use crate::connect::{Done, Failure};
+use crate::output::say;
 use base::Timestamp;
 use client::OffsetSpec;
 use cluster::config::items;

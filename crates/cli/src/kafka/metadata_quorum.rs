@@ -2,8 +2,9 @@
 
 use super::connection::Connection;
 use super::flags::Flags;
-use super::report::{joined, say, table};
+use super::report::{joined, table};
 use crate::connect::{Done, Failure};
+use crate::output::say;
 use wire::describe_quorum::{Node, PartitionData, ReplicaState};
 
 pub(super) const FLAGS: &[&str] =

@@ -23,7 +23,7 @@ mod storage;
 mod topics;
 
 use crate::connect::{Done, Failure, block_on};
-use crate::output::note;
+use crate::output::{note, say};
 use flags::Flags;
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -89,12 +89,9 @@ impl Tool {
         let mut flags =
             Flags::parse(&known, arguments.map_err(|_| Failure::usage("an argument is not UTF-8"))?)?;
         if flags.has("help") {
-            report::say(&format!(
-                "Ottla's {name} supports these options of Kafka's tool:\n{}",
-                flags::help(&known)
-            ))
+            say(&format!("Ottla's {name} supports these options of Kafka's tool:\n{}", flags::help(&known)))
         } else if flags.has("version") {
-            report::say(&format!("4.4.0 (Ottla {})", env!("CARGO_PKG_VERSION")))
+            say(&format!("4.4.0 (Ottla {})", env!("CARGO_PKG_VERSION")))
         } else {
             (self.run)(flags)
         }

@@ -2,11 +2,6 @@
 
 use crate::connect::{Done, Failure};
 
-/// Prints a line. A closed pipe, as after `| grep -q`, must not end a tool that has more to do.
-pub(super) fn say(line: &str) -> Done {
-    crate::output::say(line).or_else(|failure| if failure.is_silent() { Ok(()) } else { Err(failure) })
-}
-
 pub(super) fn joined(items: impl IntoIterator<Item = String>, separator: &str) -> String {
     Vec::from_iter(items).join(separator)
 }

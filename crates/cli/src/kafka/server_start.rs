@@ -2,9 +2,8 @@
 
 use super::connection::read_file;
 use super::flags::{Flags, parse};
-use super::report::say;
 use crate::connect::{Done, Failure};
-use crate::output::note;
+use crate::output::{note, say};
 use crate::serve;
 use cluster::config::{Overrides, broker_key};
 use server::settings::{Sources, in_variables, is_for_start_script};

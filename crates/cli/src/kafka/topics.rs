@@ -2,9 +2,9 @@
 
 use super::connection::{self, RETRY_BACKOFF, admin};
 use super::flags::{Flags, missing, parse};
-use super::report::{joined, say};
+use super::report::joined;
 use crate::connect::{Done, Failure};
-use crate::output::list;
+use crate::output::{list, say};
 use client::core::Target;
 use client::{
     Admin, AdminError, ConfigResource, ConfigSource, ErrorCode, NewTopic, OngoingReassignment,

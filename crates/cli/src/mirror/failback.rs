@@ -64,7 +64,7 @@ impl Failback {
             }
             Step::Copied(topic) => say(&format!("{topic}: copied over {} from now on", failback.link)),
         };
-        // A closed output (`| head`) must not interrupt the failback.
+        // A failed output must not interrupt the failback.
         Ok(failback.run(&self.connect.admin()?, clients, |step| drop(report(step))).await?)
     }
 }

@@ -82,7 +82,7 @@ fn show_plan(status: &Status) -> Done {
 }
 
 fn report(topic: &str, differences: Vec<String>) {
-    // A closed output (`| head`) must not interrupt the promotion.
+    // A failed output must not interrupt the promotion.
     drop(say(&format!("{topic}: clients can write to it now")));
     note_all(topic, differences);
 }

@@ -61,22 +61,32 @@ async fn converse(session: &mut Session<'_>, editor: UnixStream) -> Done {
     }
 }
 
-/// The last character outside comments, or the opening one of a quote or a comment that is not closed.
-fn last_token(mut script: &str) -> Option<char> {
+/// The number of the statements of a script. Those in a statement set count too.
+pub(super) fn statement_count(script: &str) -> usize {
+    tokens(script).split(';').filter(|statement| !statement.is_empty()).count()
+}
+
+fn last_token(script: &str) -> Option<char> {
+    tokens(script).pop()
+}
+
+/// A script without spaces and comments. A quote, or a comment that is not closed, has only its first character.
+fn tokens(mut script: &str) -> String {
     const ENCLOSURES: [(&str, &str); 5] = [("--", "\n"), ("//", "\n"), ("/*", "*/"), ("'", "'"), ("`", "`")];
-    let mut last = None;
+    let mut tokens = String::new();
     while let Some(next) = script.chars().next() {
         let enclosure = ENCLOSURES.into_iter().find(|(open, _)| script.starts_with(open));
         script = match enclosure.map(|(open, close)| script[open.len()..].split_once(close)) {
             Some(Some((_, rest))) => rest,
-            Some(None) => return Some(next),
+            Some(None) if matches!(enclosure, Some((_, "\n"))) => break,
+            Some(None) => return format!("{tokens}{next}"),
             None => &script[next.len_utf8()..],
         };
         if !next.is_whitespace() && enclosure.is_none_or(|(open, close)| open == close) {
-            last = Some(next);
+            tokens.push(next);
         }
     }
-    last
+    tokens
 }
 
 #[cfg(test)]

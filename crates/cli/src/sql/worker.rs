@@ -2,6 +2,7 @@
 
 use super::Sql;
 use super::print::{Printer, visible};
+use super::shell::statement_count;
 use crate::connect::{Connect, Done, Failure};
 use crate::output::{note, say};
 use crate::schema::Schemas;
@@ -119,12 +120,14 @@ impl<'a> Session<'a> {
             self.request.session.push(Earlier { sql: script.to_owned(), succeeded: progress.succeeded });
         }
         let flushed = printer.flush();
-        exchanged.and(flushed)?;
-        let finished = worker.finish().await;
-        match progress.error {
-            Some(error) => Err(Failure::failed(error)),
-            None => finished.map_err(|crash| crashed(crash, self.options.memory)),
-        }
+        let outcome = match exchanged {
+            Ok(()) => worker.finish().await.map_err(|crash| crashed(crash, self.options.memory)),
+            Err(failure) if failure.is_silent() && progress.succeeded + 1 < statement_count(script) => {
+                Err(Failure::failed("the output was closed, so later statements may not have run"))
+            }
+            failed => failed,
+        };
+        progress.error.map_or_else(|| outcome.and(flushed), |error| Err(Failure::failed(error)))
     }
 
     async fn exchange(
@@ -153,9 +156,9 @@ impl<'a> Session<'a> {
                     progress.error = Some(explain(&message, line.zip(column), script))
                 }
                 Event::Done { rows } => {
+                    rows.map(|rows| printer.end(rows)).transpose()?;
                     progress.succeeded += 1;
                     progress.has_defined |= rows.is_none();
-                    rows.map(|rows| printer.end(rows)).transpose()?;
                 }
                 Event::Status(_) | Event::Found(_) | Event::Ready {} | Event::Retry(_) => {
                     return Err(malformed());

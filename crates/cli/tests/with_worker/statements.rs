@@ -14,6 +14,22 @@ fn with_input() -> Node {
 }
 
 #[test]
+fn a_closed_output_hides_neither_a_failure_nor_work_that_is_left() {
+    let node = with_input();
+    let exit = |arguments: &[&str]| {
+        let (_, closed) = std::io::pipe().unwrap();
+        node.command(arguments).stdout(closed).output().unwrap().status.code()
+    };
+    assert_eq!(exit(&["sql", "SELECT 1; -- all"]), Some(0));
+    assert_eq!(exit(&["sql", "--follow", "SELECT * FROM t"]), Some(0));
+    assert_eq!(exit(&["consume", "t"]), Some(0));
+    assert_eq!(exit(&["sql", "SELECT * FROM t; CREATE TABLE o AS SELECT * FROM t"]), Some(1));
+    node.start("CREATE TABLE quotients AS SELECT 6 / (n - 2) AS n FROM t");
+    node.warns("quotients", "dead-letters", "zero");
+    assert_eq!(exit(&["redrive", "sql.quotients"]), Some(1));
+}
+
+#[test]
 fn a_statement_set_starts_a_job_for_each_insert_or_none() {
     let mut node = with_input();
     assert_eq!(node.records("t", "%T,%h,%v;"), r#"1000,a=b,{"n":1};2000,a=b,{"n":2};3000,a=b,{"n":3};"#);
