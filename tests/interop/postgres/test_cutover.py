@@ -58,6 +58,12 @@ PROTECTED = """
     ALTER TABLE notes ENABLE ROW LEVEL SECURITY; ALTER TABLE secrets ENABLE ROW LEVEL SECURITY;
     CREATE POLICY shared ON notes FOR SELECT USING (is_public); CREATE VIEW report AS TABLE notes;
 """
+VIEWS = """
+    CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1), (2);
+    CREATE MATERIALIZED VIEW b_rows AS TABLE t; CREATE VIEW plain AS TABLE b_rows;
+    CREATE MATERIALIZED VIEW a_total AS SELECT sum(id) FROM plain; CREATE MATERIALIZED VIEW c_copy AS TABLE a_total;
+    CREATE MATERIALIZED VIEW unused AS TABLE t WITH NO DATA;
+"""
 VIOLATIONS = [
     "INSERT INTO customers (mail) VALUES ('a')",
     "INSERT INTO customers (mail) VALUES (NULL)",
@@ -147,6 +153,30 @@ class CutoverTest(ReplicationCase):
         """
         expected = ["ZOE", "1", "Zoë", "7", "50"]
         self.assertEqual([self.on(server, writes) for server in (self.source, self.target)], [expected] * 2)
+
+    def test_materialized_views_are_filled_in_order_unless_the_source_has_none_or_an_empty_one(self):
+        self.on(self.source, VIEWS)
+        self.on(self.target, "CREATE MATERIALIZED VIEW own AS SELECT 1 WITH NO DATA")
+        self.catch_up()
+        self.dump(re.search("`(pg_dump .*?)`", self.cutover().stderr)[1])
+        self.complete()
+        self.assertEqual(self.on(self.target, "TABLE a_total"), ["3"])
+        empty = f"SELECT matviewname FROM pg_matviews WHERE schemaname = '{self.name}' AND NOT ispopulated ORDER BY 1"
+        self.assertEqual(self.on(self.target, empty), ["own", "unused"])
+
+    def test_a_target_that_hangs_is_reported_and_no_cutover_happens_later(self):
+        self.both("CREATE TABLE t (id serial PRIMARY KEY)")
+        self.on(self.source, "INSERT INTO t VALUES (DEFAULT)")
+        self.catch_up()
+        with servers.frozen(servers.family(self.target.process.child.pid)):
+            refused = self.cutover()
+            self.assertEqual(refused.returncode, 1)
+            self.assertRegex(refused.stderr, "is waiting: .*the target.*\n.*the command is withdrawn")
+            self.shows("waiting", "the target")
+            doctor = subprocess.run([self.node.program, "doctor", "-b", str(self.node.kafka)], capture_output=True)
+            self.assertRegex(doctor.stdout.decode(), f"{self.name} .*the target")
+        self.assert_equal_everywhere()
+        self.assertEqual(self.on(self.target, "SELECT is_called FROM t_id_seq"), ["f"])
 
     def test_one_script_completes_many_tables_and_no_foreign_key_leads_to_an_excluded_one(self):
         tables = (f"CREATE TABLE t{n} (id serial PRIMARY KEY, log int REFERENCES log)" for n in range(100))

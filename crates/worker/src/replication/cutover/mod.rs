@@ -21,7 +21,7 @@ const HAS_OPEN_WRITES: &str = "
     EXISTS (SELECT FROM pg_stat_activity WHERE datname = current_database() AND backend_xid IS NOT NULL AND usesysid IS NOT NULL
             UNION ALL SELECT FROM pg_prepared_xacts WHERE database = current_database())";
 const NOT_COMPARED: &str = "Not compared: privileges, owners, comments, large objects, storage options, replica identities, \
-    event triggers, the definitions of views and of tables and types that are not replicated, and schemas whose tables are all left out";
+    event triggers, the names of NOT NULL constraints, the rows of materialized views, the definitions of views and of tables and types that are not replicated, and schemas whose tables are all left out";
 const DUMP: &str =
     "pg_dump --schema-only --no-owner --no-publications --exclude-schema=_ottla SOURCE | psql TARGET";
 

@@ -18,6 +18,8 @@ const IS_OWN_SCHEMA: &str = "oid NOT IN (SELECT relnamespace FROM pg_class WHERE
     EXCEPT SELECT relnamespace FROM pg_class JOIN chosen ON id = oid)";
 /// The rank of the objects that are only looked up by their names.
 const BY_NAME: u8 = 0;
+/// From this rank on, an object says that the materialized view with its name has no rows.
+const UNPOPULATED: u8 = 100;
 /// The temporary table on which a target prints an object of the source.
 const STAND_IN: &str = "SELECT 'pg_temp._ottla'::regclass::oid";
 
@@ -85,6 +87,9 @@ pub(super) fn compare(
 ) -> Result<Differences, Halt> {
     let chosen = catalog::named(catalog.keys());
     let (wanted, mut present) = (read(source, &chosen, IS_OWN_SCHEMA)?, read(target, &chosen, "true")?);
+    present.retain(|(rank, _, name), _| {
+        *rank < UNPOPULATED || wanted.contains_key(&(BY_NAME, String::new(), name.clone()))
+    });
     let (mut differences, mut replaced) = (Differences::default(), Objects::new());
     for (key, object) in wanted {
         let Some(own) = present.remove(&key) else {

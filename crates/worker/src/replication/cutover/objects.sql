@@ -56,6 +56,11 @@ sequences AS (
     AND (owner IS NOT NULL OR (c.tableoid, c.oid) IN (TABLE needed)
       OR (deptype IS NULL AND c.relnamespace IN (SELECT relnamespace FROM tables)
         AND c.oid NOT IN (SELECT refobjid FROM pg_depend WHERE classid = 'pg_attrdef'::regclass)))),
+-- The materialized views without rows, and what they read through any views.
+reads(id, part, depth) AS (
+  SELECT oid, oid, 0 FROM pg_class WHERE relkind = 'm' AND NOT relispopulated AND relnamespace IN (TABLE scope)
+  UNION SELECT id, refobjid, depth + 1 FROM reads JOIN pg_rewrite r ON (ev_class, ev_type) = (part, '1')
+    JOIN pg_depend ON (classid, objid, refclassid) = (r.tableoid, r.oid, 'pg_class'::regclass) WHERE refobjid <> part AND depth < 100),
 objects(rank, owner, name, before, after, removal, is_harmless, stand_in, sequence) AS (
   SELECT 1, quote_ident(extname), '', format('CREATE SCHEMA IF NOT EXISTS %s; CREATE EXTENSION IF NOT EXISTS ', schema),
     format(' SCHEMA %s CASCADE', schema), NULL::text, true, NULL::text[], NULL::text
@@ -149,7 +154,11 @@ objects(rank, owner, name, before, after, removal, is_harmless, stand_in, sequen
     format(' %s %s', CASE state WHEN 'D' THEN 'DISABLE' WHEN 'A' THEN 'ENABLE ALWAYS' WHEN 'R' THEN 'ENABLE REPLICA' ELSE 'ENABLE' END, name),
     NULL, true, NULL, NULL
   FROM (SELECT 15 + is_inherited::int, owner, format('TRIGGER %I', tgname), tgenabled FROM triggers
-    UNION ALL SELECT 15, owner, format('RULE %I', rulename), ev_enabled FROM rules) switches(rank, owner, name, state)),
+    UNION ALL SELECT 15, owner, format('RULE %I', rulename), ev_enabled FROM rules) switches(rank, owner, name, state)
+  UNION ALL
+  -- Removals run from the highest rank down, so a view is filled after those that it reads.
+  SELECT 200 - max(depth), '', 'materialized view ' || id::regclass, '', '', 'REFRESH MATERIALIZED VIEW ' || id::regclass, false, NULL, NULL
+  FROM reads GROUP BY id),
 -- What is only looked up by its name: everything else in the schemas, casts, and the settings that change what a statement means.
 others(name, is_needed) AS (
   SELECT (SELECT type || ' ' || identity FROM pg_identify_object(classid, objid, 0)),
@@ -165,7 +174,7 @@ others(name, is_needed) AS (
   WHERE setrole = 0 AND setdatabase = (SELECT oid FROM pg_database WHERE datname = current_database())
     AND setting ~* '^(search_path|timezone|datestyle|default_text_search_config)=')
 SELECT to_jsonb(objects) || jsonb_build_object('is_needed',
-  rank <> 2 OR name IN (SELECT objid::regprocedure::text FROM needed WHERE classid = 'pg_proc'::regclass))
+  rank <> 2 AND rank < 100 OR name IN (SELECT objid::regprocedure::text FROM needed WHERE classid = 'pg_proc'::regclass))
 FROM objects
 UNION ALL
 SELECT jsonb_build_object('rank', 0, 'owner', '', 'name', name, 'before', '', 'after', '', 'is_harmless', true, 'is_needed', is_needed)
