@@ -81,6 +81,8 @@ class CutoverTest(ReplicationCase):
         return subprocess.run(self.command(*options), capture_output=True, text=True, timeout=120, check=False)
 
     def test_the_printed_statements_make_a_created_target_behave_as_its_source(self):
+        servers.guard(self.source)
+        self.addCleanup(self.source.sql, "DROP SCHEMA _ottla_guard CASCADE")
         self.on(self.source, SCHEMA)
         self.catch_up()
         self.on(self.source, MIGRATION)

@@ -23,7 +23,7 @@ const HAS_OPEN_WRITES: &str = "
 const NOT_COMPARED: &str = "Not compared: privileges, owners, comments, large objects, storage options, replica identities, \
     event triggers, the names of NOT NULL constraints, the rows of materialized views, the definitions of views and of tables and types that are not replicated, and schemas whose tables are all left out";
 const DUMP: &str =
-    "pg_dump --schema-only --no-owner --no-publications --exclude-schema=_ottla SOURCE | psql TARGET";
+    "pg_dump --schema-only --no-owner --no-publications --exclude-schema='_ottla*' SOURCE | psql TARGET";
 
 /// One whose comparison is done.
 pub(super) struct Cutover {

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 /// It continues a `WITH` that has the oids of the tables as `chosen`, and those of the schemas to list as `scope`.
 const OBJECTS: &str = include_str!("objects.sql");
 const ALL_SCHEMAS: &str =
-    "SELECT oid FROM pg_namespace WHERE nspname !~ '^(pg_|information_schema$|_ottla$)'";
+    "SELECT oid FROM pg_namespace WHERE nspname !~ '^(pg_|information_schema$|_ottla(_guard)?$)'";
 /// A schema whose tables are all left out belongs to another application.
 const IS_OWN_SCHEMA: &str = "oid NOT IN (SELECT relnamespace FROM pg_class WHERE relkind IN ('r', 'p') \
     EXCEPT SELECT relnamespace FROM pg_class JOIN chosen ON id = oid)";
