@@ -54,6 +54,9 @@ pub trait Context {
     /// If the store fails.
     fn take_due(&mut self, timers: &mut Timers) -> Result<Vec<Timer>>;
 
+    /// Counts state that has closed with a timer towards the share of this flush. False if that is used up.
+    fn count_closed(&mut self, bytes: usize) -> bool;
+
     /// Whether nothing follows this flush, so that caches need not be written to the state.
     fn is_last_flush(&self) -> bool;
 

@@ -4,7 +4,7 @@ use crate::changes::Changes;
 use crate::encoding::{Codec, Reader, bounded, put_int, sortable};
 use crate::operator::{Context, Stateful};
 use crate::state::{Space, State};
-use crate::timers::Timers;
+use crate::timers::{Timer, Timers};
 use crate::zone::Zone;
 use crate::{BATCH_ROWS, window};
 use arrow::array::Int8Array;
@@ -156,7 +156,12 @@ impl Stateful for Session {
         let mut rows = Vec::new();
         while let due @ [_, ..] = &cx.take_due(&mut self.timers)?[..] {
             let mut open: BTreeMap<&[u8], VecDeque<Window>> = BTreeMap::new();
+            let mut has_room = true;
             for timer in due {
+                if !has_room {
+                    self.timers.set(cx.state(), self.timers.key(timer.time, &timer.name), Vec::new(), true);
+                    continue;
+                }
                 let windows = match open.entry(&timer.name) {
                     Entry::Occupied(known) => known.into_mut(),
                     Entry::Vacant(new) => new.insert(self.load(&timer.name, cx.state())?.into()),
@@ -169,6 +174,7 @@ impl Stateful for Session {
                     let entries: Vec<_> =
                         cx.state().prefixed(&self.rows.key(&[&sortable(*part)])).collect::<Result<_>>()?;
                     for (key, row) in entries {
+                        has_room = cx.count_closed(size_of::<Timer>() + key.len() + row.len());
                         cx.state().delete(key);
                         rows.push((row, (window.start, window.end)));
                     }

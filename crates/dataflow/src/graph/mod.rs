@@ -372,6 +372,11 @@ impl Context for Above<'_, '_> {
         Ok(due)
     }
 
+    fn count_closed(&mut self, bytes: usize) -> bool {
+        self.run.share = self.run.share.map(|left| left.saturating_sub(bytes));
+        self.run.share > Some(0)
+    }
+
     fn is_last_flush(&self) -> bool {
         self.run.watermark == END && !self.run.state.is_stored()
     }
