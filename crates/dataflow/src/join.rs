@@ -1,11 +1,11 @@
 //! Regular, interval and window joins: keeps the rows of both inputs by key, and pairs each change with those of the other.
 
 use crate::changes::{Changes, millis};
-use crate::encoding::{Reader, bounded, digest, put_int};
+use crate::encoding::{Reader, bounded, digest, put_int, sortable};
 use crate::key_filter::KeyFilter;
 use crate::operator::{Context, Stateful};
 use crate::pairs::{JoinShape, Pair, Pairs, Side, pair};
-use crate::state::{Space, State};
+use crate::state::{Space, State, after};
 use crate::timers::Timers;
 use crate::{BATCH_ROWS, END};
 use datafusion_common::Result;
@@ -16,6 +16,8 @@ use std::ops::Range;
 
 /// With more rows of one key, an interval join searches them by time instead of testing each.
 const SCANNED_MAX: usize = 16;
+/// In an interval join, this and the time of its expiry follow the key of a row. State format 2 has the digest there, and such rows stay.
+pub(crate) const BY_TIME: [u8; 8] = [0xff; 8];
 
 /// When the rows of an input can have no more matches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -92,6 +94,14 @@ impl Join {
             filters: Default::default(),
             timers: Timers::new(Space::new(number, 2, false)),
         })
+    }
+
+    /// In an interval join, for how long after its event time a row of an input can be matched, and one of the other.
+    fn lifetimes(&self, side: usize) -> Option<[i64; 2]> {
+        match self.expiries.map(|both| [both[side], both[1 - side]])? {
+            [Expiry::After(_, own), Expiry::After(_, other)] => Some([own, other]),
+            _ => None,
+        }
     }
 
     /// Whether a row of an input is in the output by itself before it expires.
@@ -175,16 +185,21 @@ impl Join {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(new) => {
                 let first = chunk.others.len();
-                for entry in state.prefixed(&self.spaces[1 - batch.side].key(&[&bounded(key)])) {
+                let prefix = self.spaces[1 - batch.side].key(&[&bounded(key)]);
+                let at = |time: &[u8]| [&prefix[..], &BY_TIME, time].concat();
+                let in_reach = batch.reach.iter().flat_map(|[from, to]| {
+                    state.range(&at(&sortable(*from)), &after(&at(&sortable(*to))), false)
+                });
+                let end = if batch.reach.is_some() { at(&[]) } else { after(&prefix) };
+                for entry in state.range(&prefix, &end, false).chain(in_reach) {
                     chunk.others.push(entry.and_then(|(key, value)| Stored::decode(key, &value))?);
                 }
                 let times = self.sort_by_time(1 - batch.side, &mut chunk.others, first)?;
                 new.insert((first..chunk.others.len(), times))
             }
         };
-        let expiries = self.expiries.map(|both| [both[batch.side], both[1 - batch.side]]);
-        let (Some(times), Some(expiry_times), Some([Expiry::After(_, own), Expiry::After(_, other)])) =
-            (times, batch.expiry_times, expiries)
+        let (Some(times), Some(expiry_times), Some([own, other])) =
+            (times, batch.expiry_times, self.lifetimes(batch.side))
         else {
             return Ok(all.clone());
         };
@@ -213,7 +228,7 @@ impl Join {
         Chunk { others, rows, .. }: Chunk<'_>,
         cx: &mut dyn Context,
     ) -> Result<()> {
-        let Batch { side, encoded, changes, expiry_times } = *batch;
+        let Batch { side, encoded, changes, expiry_times, reach } = *batch;
         let signs = changes.signs.values();
         let candidates = rows.iter().flat_map(|(row, range)| {
             others[range.clone()]
@@ -237,7 +252,10 @@ impl Join {
                 continue;
             }
             self.filters[side].add(&bounded(key));
-            let key = self.spaces[side].key(&[&bounded(key), &digest(own)]);
+            let is_by_time = reach.is_some() && !cx.state().has_format_2;
+            let time = expiry_times.filter(|_| is_by_time).map(|times| [BY_TIME, sortable(times[row])]);
+            let time = time.as_ref().map_or(&[][..], |parts| parts.as_flattened());
+            let key = self.spaces[side].key(&[&bounded(key), time, &digest(own)]);
             let stored = Stored { key, copies: sign.into(), matches: count, row: own.to_vec() };
             if !self.count(stored, expiry_times.map(|times| times[row]), cx.state())? {
                 continue;
@@ -273,12 +291,17 @@ struct Batch<'a> {
     encoded: &'a Side,
     changes: &'a Changes,
     expiry_times: Option<&'a [i64]>,
+    /// In an interval join, the first and the last time of expiry of the rows that it can match.
+    reach: Option<[i64; 2]>,
 }
 
 impl Stateful for Join {
     fn push(&mut self, side: usize, changes: &Changes, cx: &mut dyn Context) -> Result<()> {
         let (encoded, times) = (self.pairs.encode(side, changes)?, self.expiry_times(side, changes)?);
-        let batch = Batch { side, encoded: &encoded, changes, expiry_times: times.as_deref() };
+        let reach = self.lifetimes(side).zip(times.as_ref()).and_then(|([own, other], times)| {
+            Some([times.iter().min()? - own, times.iter().max()?.saturating_add(other)])
+        });
+        let batch = Batch { side, encoded: &encoded, changes, expiry_times: times.as_deref(), reach };
         let mut chunk = Chunk::default();
         self.filters[1 - side].load(self.spaces[1 - side], cx.state())?;
         for row in 0..changes.len() {

@@ -1,6 +1,7 @@
 //! Spares a join the range scans for keys that an input does not have. The Bloom filters of a store only help with whole keys.
 
 use crate::encoding::digest;
+use crate::join::BY_TIME;
 use crate::state::{Space, State};
 use datafusion_common::Result;
 use foldhash::fast::RandomState;
@@ -22,7 +23,7 @@ pub(crate) enum KeyFilter {
 }
 
 impl KeyFilter {
-    /// Reads the keys if that is due. In the state, each is followed by the digest of its row.
+    /// Reads the keys if that is due. In the state, each is followed by the digest of its row, or by its time and then that.
     pub(crate) fn load(&mut self, space: Space, state: &State) -> Result<()> {
         if !matches!(self, Self::Unloaded) {
             return Ok(());
@@ -32,7 +33,13 @@ impl KeyFilter {
         let mut keys = state.keys(&prefix);
         for key in keys.by_ref().take(ROWS_MAX) {
             let key = key?;
-            loaded.add(&key[prefix.len()..key.len() - digest_bytes]);
+            let key = &key[prefix.len()..key.len() - digest_bytes];
+            loaded.add(key);
+            if let Some(key) =
+                key.split_last_chunk::<8>().and_then(|(rest, _time)| rest.strip_suffix(&BY_TIME))
+            {
+                loaded.add(key);
+            }
         }
         *self = if keys.next().is_some() { Self::TooMany } else { loaded };
         Ok(())

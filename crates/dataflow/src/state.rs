@@ -77,6 +77,8 @@ pub struct State {
     now_millis: i64,
     /// Where the search for expired entries continues.
     swept: Vec<u8>,
+    /// Whether it has to stay in state format 2.
+    pub has_format_2: bool,
 }
 
 impl State {

@@ -2,7 +2,7 @@
 
 use crate::rig::{Rig, Row, bag, inserts};
 use base::Rng;
-use dataflow::END;
+use dataflow::{END, START};
 use std::collections::BTreeMap;
 
 /// Abbreviations: `~N` is an interval of N ms, `W` the bounds of a window, and `@` the time column.
@@ -124,13 +124,35 @@ fn an_interval_join_finds_its_matches_among_many_rows_of_a_key() {
         let (mut rng, sql) = (Rng::new(seed), expand(query));
         let mut rows =
             || inserts(&Vec::from_iter((0..100).map(|n| [1, n % 3, n + rng.below(5).cast_signed()])));
-        let (mut rig, mut tables) = (Rig::new(&sql), [("e", rows()), ("f", rows())]);
+        let mut tables = [("e", rows()), ("f", rows())];
         tables.rotate_left(rng.index(2));
-        tables.iter().for_each(|(table, rows)| rig.push(table, 0, rows));
-        rig.commit(END, usize::MAX);
-        let tables = tables.map(|(table, rows)| (table, rows.into_iter().map(|(row, _)| row).collect()));
-        assert_eq!(rig.results.rows, Rig::snapshot(&sql, &tables.into()), "seed {seed}: {sql}");
+        let whole =
+            tables.clone().map(|(table, rows)| (table, rows.into_iter().map(|(row, _)| row).collect()));
+        let expected = Rig::snapshot(&sql, &whole.into());
+        // So many batches are stored in format 2.
+        for earlier in [0, 5, 20] {
+            let mut rig = Rig::new(&sql);
+            let batches =
+                tables.iter().flat_map(|(table, rows)| rows.chunks(10).map(move |rows| (table, rows)));
+            for (at, (table, rows)) in batches.enumerate() {
+                rig.query.dataflow.state.has_format_2 = at < earlier;
+                rig.push(table, 0, rows);
+            }
+            rig.commit(END, usize::MAX);
+            assert_eq!(rig.results.rows, expected, "seed {seed}, {earlier}: {sql}");
+        }
     }
+}
+
+#[test]
+fn the_rows_of_sessions_count_towards_the_share_of_a_flush() {
+    let mut rig =
+        Rig::new(&expand("SELECT k, COUNT(*) FROM SESSION(TABLE e PARTITION BY k, @, ~5) GROUP BY k, W"));
+    rig.push("e", 0, &inserts(&Vec::from_iter((0..1_000).map(|n| [n % 10, 0, 1]))));
+    rig.commit(START, usize::MAX);
+    assert!(!rig.commit(END, 10_000) && rig.store.0.borrow().len() > 700);
+    while !rig.commit(END, 10_000) {}
+    assert_eq!(rig.results.rows, bag(&Vec::from_iter((0..10).map(|k| [k, 100]))));
 }
 
 /// The rows and the number of late records for these times, which are the same for every size of batches.
@@ -223,6 +245,7 @@ fn the_bytes_of_the_state_are_stable() {
         .chain([updating.to_owned(), expand(QUERIES[16])])
     {
         let mut rig = Rig::new(&sql);
+        rig.query.dataflow.state.has_format_2 = true;
         ["a", "e", "f"].into_iter().for_each(|table| rig.push(table, 0, &inserts(&[[1, 2, 30]])));
         rig.commit(0, usize::MAX);
         all.extend(rig.store.0.borrow().iter().map(|(key, value)| {
