@@ -105,7 +105,7 @@ impl Rejected<'_> {
 impl<'a> Pipeline<'a> {
     /// Begins at a watermark.
     pub(crate) fn new(
-        dataflow: Dataflow,
+        mut dataflow: Dataflow,
         sources: Vec<Source>,
         schemas: &'a Schemas<'a>,
         storage: Storage,
@@ -113,6 +113,7 @@ impl<'a> Pipeline<'a> {
     ) -> Result<Self> {
         let (sources, single_rows): (Vec<_>, Vec<_>) =
             sources.into_iter().partition(|source| source.table.is_some());
+        dataflow.state.has_format_2 = storage == Storage::Format2;
         let inputs = Input::all(sources, storage)?;
         let mut watermarks = Watermarks::new(
             watermark,

@@ -158,7 +158,6 @@ impl<'a> Start<'a> {
         let captures = job.inputs().any(|table| !table.connector.is_topic());
         let Job { mut query, target: table, .. } = job;
         (query.dataflow.state, query.dataflow.tolerates_errors) = (state, true);
-        query.dataflow.state.has_format_2 = format < FORMAT;
         query.dataflow.reports_deletions = checkpoint.is_replaced;
         let storage = if format < FORMAT { Storage::Format2 } else { Storage::Topics };
         let mut pipeline =
