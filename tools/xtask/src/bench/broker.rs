@@ -18,7 +18,7 @@ pub(crate) enum On {
     Ours,
     /// Apache Kafka 4.4.0, one node, heap of 1 GiB; or what `--before` names.
     Kafka,
-    /// `tools/bench/src/bin/floor.rs`.
+    /// `tools/bench/src/bin/floor`.
     Floor,
 }
 

@@ -7,7 +7,7 @@ use super::goals::{Goal, goal_of, ratio};
 use super::load::after;
 use super::produce::KAFKA_FLUSHES;
 use super::rounds::rounds;
-use super::rows::{Row, row};
+use super::row::{Row, row};
 use super::series::{Sample, Series};
 use super::{Bench, cluster, program};
 use crate::shell::capture;

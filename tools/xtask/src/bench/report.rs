@@ -2,7 +2,7 @@
 
 use super::goals::GoalResult;
 use super::machine;
-use super::rows::Row;
+use super::row::Row;
 use super::series::{Sample, Series, Spread};
 use crate::shell::root;
 use serde_json::Value;

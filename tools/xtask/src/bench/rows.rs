@@ -2,46 +2,24 @@
 
 use super::figures::{
     ADDED, ANON, BROKER_CPU, CHANGES, CLIENT_CPU, COMMITS, COMPACTED, CORE, COUNT, CPU, EMPTY, EMPTY_MIB,
-    EPOCHS, EQUAL, EVENTS, FILE, FIRST_MS, FLINK_BROKER_CPU, FLINK_EVENTS, Figure, IDLE_MIB, KIB_PER_REPLICA,
-    KILLED, LOAD_MIB, LOGIN_CPU, LOGINS, LOWEST, MANY_MIB, MAX_MS, MB, MEMBERS, OLD_CACHED, P50, P50_MS, P99,
-    P99_MS, P999, PEAK, PEAK_MIB, PER_CPU, PER_MILLION, PRIVATE, QUIET, READ, READ_CPU, RECENT_CACHED,
-    RECORDS, RESIDENT, RESTORE_CPU, RESTORED, RSS_ANON, RUN_CPU, SEGMENTS, STABLE, STATE, THOUSAND,
-    TRANSACTIONS, UP, WHOLE, WRITTEN,
+    EPOCHS, EQUAL, EVENTS, FILE, FIRST_MS, FLINK_BROKER_CPU, FLINK_EVENTS, IDLE_MIB, KIB_PER_REPLICA, KILLED,
+    LOAD_MIB, LOGIN_CPU, LOGINS, LOWEST, MANY_MIB, MAX_MS, MB, MEMBERS, OLD_CACHED, P50, P50_MS, P99, P99_MS,
+    P999, PEAK, PEAK_MIB, PER_CPU, PER_MILLION, PRIVATE, QUIET, READ, READ_CPU, RECENT_CACHED, RECORDS,
+    RESIDENT, RESTORE_CPU, RESTORED, RSS_ANON, RUN_CPU, SEGMENTS, STABLE, STATE, THOUSAND, TRANSACTIONS, UP,
+    WHOLE, WRITTEN,
 };
 use super::goals::Bound::{AtLeast, AtMost};
-use super::goals::{Goal, GoalResult, goal, goal_of, kafka, ratio, replicated};
-use super::series::Series;
+use super::goals::{Goal, goal, goal_of, kafka, ratio, replicated};
+use super::row::{Row, row};
 use super::{
-    BEFORE, Bench, backup, churn, cluster, compaction, coordinators, disks, fetching, latency, lifecycle,
-    mirror, offsets_loop, produce, queues, scrub, secure, sql, tiers,
+    backup, churn, cluster, compaction, coordinators, disks, fetching, latency, lifecycle, mirror,
+    offsets_loop, produce, queues, scrub, secure, sql, tiers, windows,
 };
-use crate::bench::report::Finding;
-
-/// A row of the benchmark.
-pub(crate) struct Row {
-    /// What the command line calls it.
-    pub(crate) name: &'static str,
-    pub(crate) title: &'static str,
-    run: fn(&mut Bench) -> Result<Series, String>,
-    /// Figures to show: name and unit.
-    pub(super) shown: &'static [Figure],
-    goals: &'static [Goal],
-}
 
 const THIRD: f64 = 1.0 / 3.0;
 
 const END_TO_END: &[Goal] =
     &[kafka("p50, Kafka", P50, AtMost(1.3)), kafka("CPU, Kafka", RUN_CPU, AtMost(0.6))];
-
-pub(super) const fn row(
-    name: &'static str,
-    run: fn(&mut Bench) -> Result<Series, String>,
-    title: &'static str,
-    shown: &'static [Figure],
-    goals: &'static [Goal],
-) -> Row {
-    Row { name, title, run, shown, goals }
-}
 
 /// All rows in the order of a whole run.
 pub(crate) const ROWS: &[Row] = &[
@@ -59,6 +37,14 @@ pub(crate) const ROWS: &[Row] = &[
             replicated("`replicated` throughput, Kafka", MB, AtLeast(3.0)),
         ],
     ),
+    windows::LARGE,
+    windows::MEDIUM,
+    windows::SINGLE,
+    windows::LARGEST,
+    windows::ONE_PARTITION,
+    windows::MANY_PARTITIONS,
+    windows::LZ4,
+    windows::READ,
     row(
         "flushed-partitions",
         produce::flushed_partitions,
@@ -578,21 +564,4 @@ pub(crate) const ROWS: &[Row] = &[
 /// The row of this name.
 pub(crate) fn find(name: &str) -> Option<&'static Row> {
     ROWS.iter().find(|row| row.name == name)
-}
-
-impl Row {
-    /// Measures the row and judges it.
-    pub(crate) fn measure(&'static self, bench: &mut Bench) -> Result<Finding, String> {
-        let series = (self.run)(bench)?;
-        // The goals compare with Kafka.
-        let goals = if BEFORE.get().is_none() { self.goals } else { &[] };
-        let goals = goals.iter().filter_map(|goal| goal.judge(&series)).collect();
-        let blocks = bench.blocks;
-        Ok(Finding { name: self.name, title: self.title, shown: self.shown, goals, series, blocks })
-    }
-
-    /// The results of its goals.
-    pub(super) fn judge(&self, series: &Series) -> Vec<GoalResult> {
-        self.goals.iter().filter_map(|goal| goal.judge(series)).collect()
-    }
 }

@@ -33,6 +33,7 @@ use Columns::{Figures, Sides};
 pub(super) const DEFAULTS: &[(&str, &str)] =
     &[("Ottla", "ours"), ("Ottla `replicated`", "ours replicated"), ("Kafka", "kafka"), FLUSHING_KAFKA];
 const FLUSHING_KAFKA: (&str, &str) = ("Kafka `flush.messages=1`", "kafka flushed");
+const WINDOWS: Columns = Sides(&[DEFAULTS[0], DEFAULTS[1], ("durable floor", "durable floor"), DEFAULTS[2]]);
 const DISKS: Columns = Sides(&[("Ottla", "ours"), FLUSHING_KAFKA]);
 const KAFKA: Columns = Sides(&[("Ottla", "ours"), ("Kafka", "kafka")]);
 const ALONE: Columns = Sides(&[("result", "")]);
@@ -88,6 +89,12 @@ pub(super) const TABLES: &[Table] = &[
     table("produce", Sides(DEFAULTS), &[
         ("produce", "", "1 KiB records"), ("small", "", "100 B records"), ("java", "", "Java client"),
         ("cluster-produce", "", "three replicas"),
+    ]),
+    table("windows", WINDOWS, &[
+        ("window", "", "128 KiB"), ("window-16k", "", "16 KiB, 30 in flight"), ("window-1k", "", "single records"),
+        ("window-1m", "", "1,000 KiB"), ("window-1", "", "128 KiB, one partition"),
+        ("window-100", "", "128 KiB, 100 partitions"), ("window-lz4", "", "128 KiB before lz4"),
+        ("window-read", "", "reading the first load"),
     ]),
     table("partitions", KAFKA, &[
         ("flushed-partitions", " 6", "6 partitions"), ("flushed-partitions", " 100", "100 partitions"),

@@ -3,9 +3,14 @@
 //! One thread. It receives frames, checks the CRC of each batch, assigns offsets, and does one write per partition and
 //! one response. There are no locks, producer sequences, record checks, indexes, flushes or recovery: it is a reference
 //! for measurements and not a broker. Every topic exists; its name ends with its number of partitions.
+//!
+//! The records of a topic whose name begins with `durable-` go to a [`journal`] instead, and their responses wait for its flush.
+
+mod journal;
 
 use bytes::{BufMut as _, Bytes, BytesMut};
-use std::cell::RefCell;
+use journal::Journal;
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::fs::File;
@@ -14,9 +19,14 @@ use std::io::IoSlice;
 use std::path::PathBuf;
 use std::rc::Rc;
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{mpsc, watch};
 use wire::api_versions::{ApiVersion, ApiVersionsResponse};
+use wire::describe_cluster::{DescribeClusterBroker, DescribeClusterResponse};
 use wire::frame::frame_size;
 use wire::init_producer_id::InitProducerIdResponse;
+use wire::list_offsets::{
+    ListOffsetsPartitionResponse, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopicResponse,
+};
 use wire::metadata::{
     MetadataRequest, MetadataResponse, MetadataResponseBroker, MetadataResponsePartition,
     MetadataResponseTopic,
@@ -33,12 +43,14 @@ const READ_BYTES: usize = 64 << 10;
 /// What is left of a frame is read to its exact end from here on, so that nothing of the next has to be moved.
 const EXACT_BYTES_MIN: usize = 8 << 10;
 /// Oldest and newest versions; Fetch is only named because librdkafka looks for it.
-const APIS: [(ApiKey, i16, i16); 5] = [
+const APIS: [(ApiKey, i16, i16); 7] = [
     (ApiKey::Produce, 0, 12),
     (ApiKey::Fetch, 0, 11),
+    (ApiKey::ListOffsets, 1, 7),
     (ApiKey::Metadata, 0, 9),
     (ApiKey::ApiVersions, 0, 3),
     (ApiKey::InitProducerId, 0, 4),
+    (ApiKey::DescribeCluster, 0, 0),
 ];
 
 struct Floor {
@@ -46,6 +58,9 @@ struct Floor {
     dir: PathBuf,
     logs: RefCell<BTreeMap<(String, i32), Log>>,
     scratch: RefCell<BytesMut>,
+    journal: OnceCell<Journal>,
+    /// The append to the journal that the next response has to wait for.
+    awaited: Cell<Option<u64>>,
 }
 
 struct Log {
@@ -70,13 +85,15 @@ fn main() -> Done {
             dir,
             logs: RefCell::default(),
             scratch: RefCell::new(BytesMut::with_capacity(1 << 10)),
+            journal: OnceCell::new(),
+            awaited: Cell::new(None),
         };
         let floor = Rc::new(floor);
         loop {
             let (stream, _) = listener.accept().await?;
             let floor = floor.clone();
             tokio::task::spawn_local(async move {
-                if let Err(error) = serve(&floor, &stream).await {
+                if let Err(error) = serve(&floor, &Rc::new(stream)).await {
                     eprintln!("a connection ended: {error}");
                 }
             });
@@ -84,9 +101,9 @@ fn main() -> Done {
     })
 }
 
-async fn serve(floor: &Floor, stream: &TcpStream) -> Done {
+async fn serve(floor: &Floor, stream: &Rc<TcpStream>) -> Done {
     stream.set_nodelay(true)?;
-    let mut buffer = BytesMut::new();
+    let (mut buffer, mut delayed) = (BytesMut::new(), None);
     loop {
         stream.readable().await?;
         match read(stream, &mut buffer) {
@@ -96,11 +113,41 @@ async fn serve(floor: &Floor, stream: &TcpStream) -> Done {
             Err(error) => return Err(error.into()),
         }
         while let Some(frame) = split_frame(&mut buffer, FRAME_BYTES_MAX)? {
-            if let Some(reply) = floor.handle(frame)? {
-                write_all(stream, &reply).await?;
+            let (reply, awaited) = (floor.handle(frame)?, floor.awaited.take());
+            if let Some(journal) = floor.journal.get().filter(|_| awaited.is_some() && delayed.is_none()) {
+                let (sender, replies) = mpsc::unbounded_channel();
+                tokio::task::spawn_local(respond(Rc::clone(stream), replies, journal.durable.clone()));
+                delayed = Some(sender);
+            }
+            match (reply, &delayed) {
+                (Some(reply), Some(delayed)) => delayed.send((awaited.unwrap_or(0), reply))?,
+                (Some(reply), None) => write_all(stream, &reply).await?,
+                (None, _) => {}
             }
         }
+        floor.journal.get().into_iter().for_each(Journal::wake);
     }
+}
+
+/// Sends each response once the append with its number is durable, those of one flush together.
+async fn respond(
+    stream: Rc<TcpStream>,
+    mut replies: mpsc::UnboundedReceiver<(u64, Vec<u8>)>,
+    mut durable: watch::Receiver<u64>,
+) -> Done {
+    let mut next = replies.recv().await;
+    while let Some((awaited, _)) = next {
+        let (reached, mut bytes) = (*durable.wait_for(|reached| *reached >= awaited).await?, Vec::new());
+        while let Some((_, reply)) = next.take_if(|(awaited, _)| *awaited <= reached) {
+            bytes.extend(reply);
+            next = replies.try_recv().ok();
+        }
+        write_all(&stream, &bytes).await?;
+        if next.is_none() {
+            next = replies.recv().await;
+        }
+    }
+    Ok(())
 }
 
 fn read(stream: &TcpStream, buffer: &mut BytesMut) -> io::Result<usize> {
@@ -140,6 +187,20 @@ impl Floor {
             ApiKey::Metadata => {
                 let request = MetadataRequest::decode(&mut reader, version)?;
                 done(encode_response(key, version, id, &self.metadata(request)))
+            }
+            ApiKey::ListOffsets => {
+                let request = ListOffsetsRequest::decode(&mut reader, version)?;
+                done(encode_response(key, version, id, &first_offsets(request)))
+            }
+            ApiKey::DescribeCluster => {
+                let (host, port) = ("127.0.0.1".into(), self.port.into());
+                let brokers = vec![DescribeClusterBroker { broker_id: 1, host, port, ..Default::default() }];
+                done(encode_response(
+                    key,
+                    version,
+                    id,
+                    &DescribeClusterResponse { brokers, ..Default::default() },
+                ))
             }
             ApiKey::InitProducerId => {
                 let response = InitProducerIdResponse { producer_id: 1, ..Default::default() };
@@ -211,6 +272,14 @@ impl Floor {
     fn append(&self, topic: &str, partition: i32, records: &Bytes) -> Done<i64> {
         let batch = parse_batches(records).next().ok_or("no batch")??;
         batch.check_crc()?;
+        if topic.starts_with("durable-") {
+            let journal = match self.journal.get() {
+                Some(journal) => journal,
+                None => Journal::start(&self.dir).map(|new| self.journal.get_or_init(|| new))?,
+            };
+            self.awaited.set(Some(journal.append(records)?));
+            return Ok(0);
+        }
         let mut logs = self.logs.borrow_mut();
         let key = (topic.to_owned(), partition);
         let log = match logs.entry(key) {
@@ -241,6 +310,18 @@ impl Floor {
 
 fn partitions_of(topic: &str) -> i32 {
     topic.rsplit('-').next().and_then(|count| count.parse().ok()).unwrap_or(1)
+}
+
+/// `ottla perf` asks for them to see that the partitions have a leader.
+fn first_offsets(request: ListOffsetsRequest) -> ListOffsetsResponse {
+    let partition =
+        |partition_index| ListOffsetsPartitionResponse { partition_index, offset: 0, ..Default::default() };
+    let topics = request.topics.into_iter().map(|topic| ListOffsetsTopicResponse {
+        partitions: topic.partitions.iter().map(|asked| partition(asked.partition_index)).collect(),
+        name: topic.name,
+        ..Default::default()
+    });
+    ListOffsetsResponse { topics: topics.collect(), ..Default::default() }
 }
 
 fn api_versions(known: bool) -> ApiVersionsResponse {

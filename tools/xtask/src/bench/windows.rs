@@ -1,0 +1,134 @@
+//! Benchmarks in which the broker is the bottleneck: a light, idempotent producer keeps a window of requests in flight.
+
+use super::Bench;
+use super::broker::{On, cpu_of_children};
+use super::figures::{CLIENT_CPU, CPU, MB, RECORDS};
+use super::goals::Bound::{AtLeast, AtMost};
+use super::goals::{Goal, kafka, ratio, replicated};
+use super::load::{self, Target};
+use super::produce::{DEFAULTS, remove};
+use super::rounds::rounds;
+use super::row::{Row, row};
+use super::series::{Sample, Series};
+
+const WARM_SECONDS: u32 = 90;
+const FLOOR: &str = "durable floor";
+/// Ottla with either durability, Kafka at its defaults, and the minimal durable program.
+const SIDES: [(&str, On, &[&str]); 4] = [DEFAULTS[0], DEFAULTS[1], DEFAULTS[2], (FLOOR, On::Floor, &[])];
+
+const GOALS: &[Goal] = &[
+    ratio("throughput, durable floor", "ours", FLOOR, RECORDS, AtLeast(0.8)),
+    kafka("throughput, Kafka", RECORDS, AtLeast(1.0)),
+    kafka("CPU, Kafka", CPU, AtMost(0.5)),
+    replicated("`replicated` CPU, Kafka", CPU, AtMost(0.5)),
+];
+
+/// Each connection has five requests in flight, and each request has one batch of records of 1 KiB.
+#[derive(Clone, Copy)]
+struct Window {
+    partitions: u32,
+    batch_records: u32,
+    connections: u32,
+    codec: &'static str,
+}
+
+const USUAL: Window = Window { partitions: 6, batch_records: 128, connections: 1, codec: "none" };
+
+const fn produce(
+    name: &'static str,
+    run: fn(&mut Bench) -> Result<Series, String>,
+    title: &'static str,
+) -> Row {
+    row(name, run, title, &[RECORDS, CPU, CLIENT_CPU], GOALS)
+}
+
+pub(super) const LARGE: Row =
+    produce("window", |bench| USUAL.compare(bench), "batches of 128 KiB, 5 in flight");
+pub(super) const MEDIUM: Row = produce(
+    "window-16k",
+    |bench| Window { batch_records: 16, connections: 6, ..USUAL }.compare(bench),
+    "batches of 16 KiB, 30 in flight",
+);
+pub(super) const SINGLE: Row = produce(
+    "window-1k",
+    |bench| Window { batch_records: 1, ..USUAL }.compare(bench),
+    "single records, 5 in flight",
+);
+pub(super) const LARGEST: Row = produce(
+    "window-1m",
+    |bench| Window { batch_records: 1_000, ..USUAL }.compare(bench),
+    "batches of 1,000 KiB, 5 in flight",
+);
+pub(super) const ONE_PARTITION: Row = produce(
+    "window-1",
+    |bench| Window { partitions: 1, ..USUAL }.compare(bench),
+    "batches of 128 KiB to one partition",
+);
+pub(super) const MANY_PARTITIONS: Row = produce(
+    "window-100",
+    |bench| Window { partitions: 100, ..USUAL }.compare(bench),
+    "batches of 128 KiB to 100 partitions",
+);
+pub(super) const LZ4: Row = produce(
+    "window-lz4",
+    |bench| Window { codec: "lz4", ..USUAL }.compare(bench),
+    "batches of 128 KiB before lz4",
+);
+pub(super) const READ: Row = row(
+    "window-read",
+    read,
+    "a consumer reads what was written seconds ago",
+    &[MB, CPU],
+    &[kafka("throughput, Kafka", MB, AtLeast(1.0)), kafka("CPU, Kafka", CPU, AtMost(1.0))],
+);
+
+impl Window {
+    /// Beside this load the compiler of a JVM gets little CPU, so its cost falls too slowly for [`rounds`] to notice.
+    fn warm_kafka(self, bench: &mut Bench) -> Result<(), String> {
+        let runs = if bench.runs(On::Kafka) { 0 } else { WARM_SECONDS.div_ceil(bench.seconds) };
+        (0..runs)
+            .try_for_each(|_| self.after_writing(bench, DEFAULTS[2], |_, _, written| Ok(written)).map(drop))
+    }
+
+    fn compare(self, bench: &mut Bench) -> Result<Series, String> {
+        self.warm_kafka(bench)?;
+        let measure =
+            |bench: &mut Bench, at: usize| self.after_writing(bench, SIDES[at], |_, _, written| Ok(written));
+        rounds(bench, &SIDES.map(|(label, ..)| label), |_| false, measure)
+    }
+
+    /// Writes a new topic, and deletes it after `then` has got it with the producer's figures.
+    fn after_writing(
+        self,
+        bench: &mut Bench,
+        (_, on, configs): (&str, On, &[&str]),
+        then: impl FnOnce(&Target, &str, Sample) -> Result<Sample, String>,
+    ) -> Result<Sample, String> {
+        let topic = format!("durable-{}", bench.topic_name(self.partitions));
+        if on != On::Floor {
+            bench.broker(on)?.create(&topic, self.partitions, configs)?;
+        }
+        bench.settle()?;
+        let Self { batch_records, connections, codec, .. } = self;
+        let options = format!(
+            "--idempotent --warm-up 0 --duration {} --batch-records {batch_records} --connections {connections} --compression {codec}",
+            bench.seconds
+        );
+        let (target, before) = (bench.broker(on)?.target(), cpu_of_children(std::process::id())?);
+        let mut written = load::perf(&target, "produce", &topic, &Vec::from_iter(options.split(' ')))?;
+        written
+            .insert(CLIENT_CPU.0, (cpu_of_children(std::process::id())? - before) / written["bytes"] * 1e9);
+        let sample = then(&target, &topic, written)?;
+        remove(bench, on, &topic).map(|()| sample)
+    }
+}
+
+/// Reads each record once, because a second pass would find it in the page cache.
+fn read(bench: &mut Bench) -> Result<Series, String> {
+    USUAL.warm_kafka(bench)?;
+    let labels = Vec::from_iter(SIDES.iter().map(|(label, ..)| *label).filter(|label| *label != FLOOR));
+    let consume = |target: &Target, topic: &str, _| {
+        load::perf(target, "consume", topic, &["--warm-up", "0", "--fetch-wait", "1"])
+    };
+    rounds(bench, &labels, |_| false, |bench, at| USUAL.after_writing(bench, SIDES[at], consume))
+}
