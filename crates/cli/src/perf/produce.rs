@@ -159,14 +159,14 @@ fn producer_id(socket: &mut Socket) -> Done<(i64, i16)> {
     let deadline = now() + SILENCE_MAX;
     loop {
         let response = socket.call(version, &request)?;
-        match ErrorCode::from_code(response.error_code) {
-            ErrorCode::None => return Ok((response.producer_id, response.producer_epoch)),
-            // Kafka refuses the first request after its start, while it fetches a block of ids.
-            code if code.is_retriable() && now() < deadline => {
-                sleep_until(now() + Duration::from_millis(100))
-            }
-            code => return Err(Failure::failed(format!("no producer id: {}", code.name()))),
+        let code = ErrorCode::from_code(response.error_code);
+        if code == ErrorCode::None {
+            return Ok((response.producer_id, response.producer_epoch));
+        } else if !code.is_retriable() || now() >= deadline {
+            return Err(Failure::failed(format!("no producer id: {}", code.name())));
         }
+        // Kafka refuses the first request after its start, while it fetches a block of ids.
+        sleep_until(now() + Duration::from_millis(100));
     }
 }
 
