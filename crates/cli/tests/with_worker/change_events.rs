@@ -212,7 +212,8 @@ fn repeated_events_of_the_other_formats_are_refused_too() {
             [r#""pkNames":["n"],"es":5,"id":1,"ts":6"#, r#""pkNames":["n"],"es":5,"id":2,"ts":9"#].map(canal),
             repeated,
         ),
-        ("canal", [r#""pkNames":null,"es":5"#; 2].map(canal), "1 1"),
+        ("canal", [r#""pkNames":null,"es":5"#; 2].map(canal), repeated),
+        ("canal", [r#""es":5"#, r#""es":6"#].map(canal), "1 1"),
         ("ogg", [7, 7].map(ogg), repeated),
         ("ogg", [7, 8].map(ogg), "1 1"),
         ("maxwell", [r#""xid":3,"commit":true"#; 2].map(maxwell), repeated),
@@ -221,7 +222,7 @@ fn repeated_events_of_the_other_formats_are_refused_too() {
         ("maxwell", [maxwell(r#""xid":3"#), bootstrap(9)], snapshot),
     ];
     for (at, (format, events, expected)) in cases.into_iter().enumerate() {
-        let key = if format == "maxwell" { r#"{"database":"shop","table":"t","pk.n":1}"# } else { "" };
+        let key = if events[0].contains(r#"["n"]"#) { "" } else { r#"{"table":"t","pk.n":1}"# };
         node.topics(&format!("t{at}"), 1);
         node.write(&format!("t{at}"), &events.each_ref().map(|event| format!("0|1|{key}|{{{event}}}")));
         let query = |clause| {

@@ -57,11 +57,8 @@ impl Position {
         let get = |name: &&str| member(event, name).map(JsonText::raw);
         let (required, identity): (&[&str], &[&str]) = match envelope {
             _ if is_snapshot => (&[], &[]),
-            // Canal has only the time, which is enough if the source table has a key and so no equal rows.
-            Envelope::Canal => {
-                member(event, "pkNames")?.items()?.next()?;
-                (&["es"], &["es", "gtid"])
-            }
+            // Canal has only the time of the change.
+            Envelope::Canal => (&["es"], &["es", "gtid"]),
             Envelope::Maxwell => (&["xid"], &["ts", "xid", "xoffset"]),
             Envelope::Ogg => (&["pos"], &["pos"]),
             Envelope::Debezium | Envelope::DebeziumAvro => return None,
