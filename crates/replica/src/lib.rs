@@ -58,7 +58,9 @@ pub use wait::Waiter;
 
 use accept::thin;
 use background::Background;
-use base::{EndOffset, LastOffset, LeaderEpoch, Now, PartitionIndex, Span, Timestamp, TopicId, planted};
+use base::{
+    EndOffset, LastOffset, LeaderEpoch, Now, PartitionIndex, ProducerId, Span, Timestamp, TopicId, planted,
+};
 use cluster::config::{Durability, TopicConfig};
 use maintenance::Need;
 use read::Bounds;
@@ -348,9 +350,12 @@ impl Replica {
         inner.check_no_handover(acks)?;
         inner.unwritten.check(&header, now.mono)?;
         let settled = if header.attributes.is_transactional() { inner.check_settled() } else { Ok(()) };
+        let is_known = inner.log.producers().get(ProducerId(header.producer_id)).is_some();
         inner
             .check_isr(acks)
             .and(settled)
+            // The log refuses an unknown producer for good if the check is strict.
+            .and_then(|()| inner.unwritten.check_first(&header, is_known || is_strict))
             .inspect_err(|error| inner.unwritten.note(&header, Some(error), now.mono))?;
         inner.check_is_no_copy()?;
         inner.check_transaction(&checked, verification).map_err(|error| error.with_log_start(log_start))?;

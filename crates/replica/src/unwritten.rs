@@ -3,10 +3,14 @@
 //!
 //! `OUT_OF_ORDER_SEQUENCE_NUMBER` would make librdkafka bump its epoch, which duplicates its unacknowledged batches in other
 //! partitions. And the second batch of a new producer could overtake its first.
+//!
+//! The first one can also be missing because another node has it, or this one was not the leader yet. So a producer that is
+//! unknown and does not begin at zero has to retry once. Clients retry in order: an earlier batch then arrives first, and a
+//! producer whose state has expired goes on.
 
 use crate::ProduceError;
 use base::{Instant, Span, planted};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use wire::ErrorCode;
 use wire::record::BatchHeader;
 
@@ -20,6 +24,8 @@ pub(crate) struct Unwritten {
     batches: BTreeMap<(i64, i16), (i32, Instant, ErrorCode)>,
     /// When the outdated ones were last removed.
     swept_at: Instant,
+    /// The producer ids and base sequences that were refused once, because the producer was unknown.
+    challenged: BTreeSet<(i64, i32)>,
 }
 
 impl Unwritten {
@@ -33,6 +39,22 @@ impl Unwritten {
             }
             Some(_) | None => Ok(()),
         }
+    }
+
+    /// Refuses the first attempt of a batch that may have overtaken the first ones of its producer.
+    pub(crate) fn check_first(&mut self, header: &BatchHeader, is_known: bool) -> Result<(), ProduceError> {
+        let batch @ (_, sequence) = (header.producer_id, header.base_sequence);
+        if self.challenged.remove(&batch) || is_known || !header.has_producer() || sequence == 0 {
+            return Ok(());
+        }
+        if self.challenged.len() == PRODUCERS_MAX {
+            self.challenged.pop_first();
+        }
+        self.challenged.insert(batch);
+        // Every client retries after this error, and knows that the batch was not written.
+        let text =
+            format!("unknown producer begins with sequence {sequence}: retry, with earlier batches first");
+        Err(ProduceError::new(ErrorCode::NotEnoughReplicas, text))
     }
 
     /// Records the outcome of an append.
@@ -75,5 +97,15 @@ mod tests {
         assert!(unwritten.check(&header(1, 8), now + KEPT_FOR).is_ok());
         unwritten.note(&header(1, 7), None, now);
         assert!(unwritten.check(&header(1, 8), now).is_ok());
+    }
+
+    #[test]
+    fn an_unknown_producer_begins_at_zero_or_with_a_retry() {
+        let mut unwritten = Unwritten::default();
+        let attempts =
+            [(1, 0, false), (2, 7, true), (-1, -1, false), (3, 7, false), (3, 5, false), (3, 5, false)];
+        let passes = attempts
+            .map(|(id, sequence, is_known)| unwritten.check_first(&header(id, sequence), is_known).is_ok());
+        assert_eq!(passes, [true, true, true, false, false, true]);
     }
 }

@@ -93,6 +93,11 @@ impl Client {
                 *again = Some((values, sent_sequence));
                 Ok(())
             }
+            // The partition has forgotten the producer.
+            ErrorCode::NotEnoughReplicas if sent_sequence != 0 => {
+                *again = Some((values, sent_sequence));
+                Ok(())
+            }
             ErrorCode::NotEnoughReplicas
             | ErrorCode::NotEnoughReplicasAfterAppend
             | ErrorCode::LeaderNotAvailable
