@@ -37,14 +37,14 @@ pub(super) struct Shape {
 pub(super) struct Destination<'a> {
     pub(super) topic: &'a str,
     pub(super) topic_id: Uuid,
-    pub(super) partition: i32,
+    pub(super) partitions: &'a [i32],
     pub(super) version: i16,
 }
 
-/// A Produce request with one batch for one partition.
+/// A Produce request with one batch for each of its partitions.
 pub(super) struct Frame {
     pub(super) bytes: Vec<u8>,
-    batch: std::ops::Range<usize>,
+    batches: Vec<std::ops::Range<usize>>,
     records: i32,
     idempotent: bool,
     sequence: i32,
@@ -53,59 +53,56 @@ pub(super) struct Frame {
 impl Frame {
     /// Encodes the request. Values are random words of a small vocabulary, so that they compress about as logs
     /// do.
-    pub(super) fn encode(shape: &Shape, to: &Destination<'_>, seed: u64) -> Done<Self> {
-        let batch = batch(shape, seed)?;
+    pub(super) fn encode(shape: &Shape, to: &Destination<'_>) -> Done<Self> {
+        let batches = to.partitions.iter().map(|partition| batch(shape, partition.unsigned_abs().into()));
+        let batches = batches.collect::<Done<Vec<_>>>()?;
+        let data = to.partitions.iter().zip(&batches).map(|(index, batch)| PartitionProduceData {
+            index: *index,
+            records: Some(Records::Bytes(batch.clone().into())),
+            ..PartitionProduceData::default()
+        });
         let request = ProduceRequest {
             acks: shape.acks.code(),
             timeout_ms: 30_000,
             topic_data: vec![TopicProduceData {
                 name: to.topic.into(),
                 topic_id: to.topic_id,
-                partition_data: vec![PartitionProduceData {
-                    index: to.partition,
-                    records: Some(Records::Bytes(batch.clone().into())),
-                    ..PartitionProduceData::default()
-                }],
+                partition_data: data.collect(),
                 ..TopicProduceData::default()
             }],
             ..ProduceRequest::default()
         };
         let encoded = encode_request(0, Some(&CLIENT_ID), to.version, &request);
         let bytes = Vec::from(encoded.map_err(|error| Failure::failed(error.to_string()))?.bytes);
-        // After the records come the empty tagged fields of partition, topic and request, where there are any.
-        let end = bytes.len() - if to.version >= 9 { 3 } else { 0 };
-        let start = end - batch.len();
-        assert!(bytes[start..end] == batch[..], "the batch stands at the end of its request");
+        let mut end = 0;
+        let batches = Vec::from_iter(batches.iter().map(|batch| {
+            end += bytes[end..].windows(batch.len()).position(|it| it == batch).expect("it was encoded")
+                + batch.len();
+            end - batch.len()..end
+        }));
         let records = i32::try_from(shape.records).unwrap_or(i32::MAX);
-        Ok(Self { bytes, batch: start..end, records, idempotent: shape.producer.is_some(), sequence: 0 })
+        Ok(Self { bytes, batches, records, idempotent: shape.producer.is_some(), sequence: 0 })
+    }
+
+    /// The records of all its batches.
+    pub(super) fn records(&self) -> u64 {
+        u64::from(self.records.unsigned_abs()) * self.batches.len() as u64
     }
 
     /// Makes it the next request: this correlation id, the next sequence.
     pub(super) fn patch(&mut self, correlation: i32) {
         self.bytes[CORRELATION].copy_from_slice(&correlation.to_be_bytes());
         if self.idempotent {
-            self.patch_sequence();
+            for batch in &self.batches {
+                patch_sequence(&mut self.bytes[batch.clone()], self.sequence);
+            }
+            self.sequence = self.sequence.wrapping_add(self.records) & i32::MAX;
         }
-    }
-
-    /// The checksum follows from the change alone; the payload is not read.
-    fn patch_sequence(&mut self) {
-        let batch = &mut self.bytes[self.batch.clone()];
-        let suffix = (batch.len() - SEQUENCE.end) as u64;
-        let mut old = [0; SEQUENCE.end - CRC_START];
-        old.copy_from_slice(&batch[CRC_START..SEQUENCE.end]);
-        batch[SEQUENCE].copy_from_slice(&self.sequence.to_be_bytes());
-        let mut crc = [0; 4];
-        crc.copy_from_slice(&batch[CRC]);
-        let new = &batch[CRC_START..SEQUENCE.end];
-        let crc = crc32c_after_prefix_change(u32::from_be_bytes(crc), &old, new, suffix);
-        batch[CRC].copy_from_slice(&crc.to_be_bytes());
-        self.sequence = self.sequence.wrapping_add(self.records) & i32::MAX;
     }
 
     /// Writes `stamp` over the first eight bytes of the value of a batch with one plain record.
     pub(super) fn patch_stamp(&mut self, stamp: u64, value_bytes: usize) {
-        let batch = &mut self.bytes[self.batch.clone()];
+        let batch = &mut self.bytes[self.batches[0].clone()];
         // The value is followed by the count of headers, one byte.
         let value = batch.len() - 1 - value_bytes;
         batch[value..value + 8].copy_from_slice(&stamp.to_be_bytes());
@@ -115,8 +112,21 @@ impl Frame {
 
     #[cfg(test)]
     fn batch(&self) -> &[u8] {
-        &self.bytes[self.batch.clone()]
+        &self.bytes[self.batches[0].clone()]
     }
+}
+
+/// The checksum follows from the change alone; the payload is not read.
+fn patch_sequence(batch: &mut [u8], sequence: i32) {
+    let suffix = (batch.len() - SEQUENCE.end) as u64;
+    let mut old = [0; SEQUENCE.end - CRC_START];
+    old.copy_from_slice(&batch[CRC_START..SEQUENCE.end]);
+    batch[SEQUENCE].copy_from_slice(&sequence.to_be_bytes());
+    let mut crc = [0; 4];
+    crc.copy_from_slice(&batch[CRC]);
+    let new = &batch[CRC_START..SEQUENCE.end];
+    let crc = crc32c_after_prefix_change(u32::from_be_bytes(crc), &old, new, suffix);
+    batch[CRC].copy_from_slice(&crc.to_be_bytes());
 }
 
 fn batch(shape: &Shape, seed: u64) -> Done<Vec<u8>> {
@@ -161,18 +171,20 @@ mod tests {
     use wire::record::CheckedBatches;
 
     const TO: Destination<'_> =
-        Destination { topic: "t", topic_id: Uuid([1; 16]), partition: 0, version: 13 };
+        Destination { topic: "t", topic_id: Uuid([1; 16]), partitions: &[0, 1, 2], version: 13 };
 
     #[test]
     fn patched_sequences_keep_the_checksum_right_with_every_codec() {
         for codec in Codec::ALL {
             let shape =
                 Shape { records: 10, record_bytes: 100, codec, acks: Acks::All, producer: Some((5, 0)) };
-            let mut frame = Frame::encode(&shape, &TO, 1).unwrap();
+            let mut frame = Frame::encode(&shape, &TO).unwrap();
             for expected in [0, 10, 20] {
                 frame.patch(expected);
-                let checked = CheckedBatches::from_produce(frame.batch()).unwrap();
-                assert_eq!(checked.first().base_sequence, expected);
+                let sequence = |batch: &std::ops::Range<usize>| {
+                    CheckedBatches::from_produce(&frame.bytes[batch.clone()]).unwrap().first().base_sequence
+                };
+                assert_eq!(Vec::from_iter(frame.batches.iter().map(sequence)), [expected; 3]);
                 assert_eq!(frame.bytes[CORRELATION], expected.to_be_bytes());
             }
         }
@@ -183,7 +195,7 @@ mod tests {
         let shape =
             Shape { records: 1, record_bytes: 100, codec: Codec::None, acks: Acks::All, producer: None };
         for version in [3, 13] {
-            let mut frame = Frame::encode(&shape, &Destination { version, ..TO }, 1).unwrap();
+            let mut frame = Frame::encode(&shape, &Destination { version, ..TO }).unwrap();
             frame.patch_stamp(0x0102_0304_0506_0708, 100);
             CheckedBatches::from_produce(frame.batch()).unwrap();
             let payload = &frame.batch()[HEADER_BYTES..];

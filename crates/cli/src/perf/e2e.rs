@@ -2,8 +2,9 @@
 
 use super::batches::{Destination, Frame, Shape};
 use super::consume::{FetchArgs, Reader, stamped_at};
+use super::lane::Lane;
 use super::plan::{Leader, Plan, SILENCE_MAX};
-use super::produce::{Lane, Load};
+use super::produce::Load;
 use super::progress::{Run, now};
 use super::report::{Report, Tally};
 use super::socket::Socket;
@@ -80,13 +81,13 @@ impl E2e {
             producer: None,
         };
         let encode = |partition: &i32| {
-            let (topic, topic_id, partition) = (plan.topic.as_str(), plan.topic_id, *partition);
-            Frame::encode(&shape, &Destination { topic, topic_id, partition, version }, 1)
+            let (topic, topic_id, partitions) = (plan.topic.as_str(), plan.topic_id, &[*partition]);
+            Frame::encode(&shape, &Destination { topic, topic_id, partitions, version })
         };
         let frames = leader.partitions.iter().map(encode).collect::<Done<Vec<_>>>()?;
         let interval = Some(Duration::from_secs_f64(lanes as f64 / self.rate as f64));
         let (in_flight_max, stream) = (self.in_flight, socket.into_stream());
-        Ok(Lane { stream, frames, version, interval, in_flight_max, answered: true, records: 1 })
+        Ok(Lane { stream, frames, version, interval, in_flight_max, answered: true })
     }
 
     /// Writers and readers together; what counts is what the readers saw.

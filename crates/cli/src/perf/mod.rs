@@ -10,6 +10,7 @@ mod batches;
 mod connect;
 mod consume;
 mod e2e;
+mod lane;
 mod plan;
 mod produce;
 mod progress;
