@@ -18,7 +18,7 @@ const USER: &str = "alice";
 const PASSWORD: &str = "a-password-for-benchmarks";
 
 /// Certificates, as `ottla secure init` makes them, and the settings that both brokers take for them.
-struct Certificates(PathBuf);
+pub(super) struct Certificates(PathBuf);
 
 impl Certificates {
     fn make(dir: &Path) -> Result<Self, String> {
@@ -79,7 +79,7 @@ impl Certificates {
     }
 }
 
-fn start(bench: &mut Bench, protocol: &str) -> Result<(Certificates, [Broker; 2]), String> {
+pub(super) fn start(bench: &mut Bench, protocol: &str) -> Result<(Certificates, [Broker; 2]), String> {
     let dir = bench.fresh_dir("secure")?;
     let certificates = Certificates::make(&dir)?;
     let start = |(label, on): (&str, On)| certificates.broker(on, &dir.join(label), protocol);

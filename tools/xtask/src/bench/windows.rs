@@ -1,7 +1,7 @@
 //! Benchmarks in which the broker is the bottleneck: a light, idempotent producer keeps a window of requests in flight.
 
-use super::Bench;
 use super::broker::{On, cpu_of_children};
+use super::cluster::IN_SYNC;
 use super::figures::{CLIENT_CPU, CPU, MB, RECORDS};
 use super::goals::Bound::{AtLeast, AtMost};
 use super::goals::{Goal, kafka, ratio, replicated};
@@ -10,6 +10,7 @@ use super::produce::{DEFAULTS, remove};
 use super::rounds::rounds;
 use super::row::{Row, row};
 use super::series::{Sample, Series};
+use super::{Bench, secure};
 
 const WARM_SECONDS: u32 = 90;
 const FLOOR: &str = "durable floor";
@@ -23,16 +24,22 @@ const GOALS: &[Goal] = &[
     replicated("`replicated` CPU, Kafka", CPU, AtMost(0.5)),
 ];
 
-/// Each connection has five requests in flight, and each request has one batch of records of 1 KiB.
+/// The floor broker has neither TLS nor replicas.
+const KAFKA_GOALS: &[Goal] = GOALS.split_at(1).1;
+const WITHOUT_FLOOR: [&str; 3] = [SIDES[0].0, SIDES[1].0, SIDES[2].0];
+
+/// Each connection has five requests in flight, and the records have 1 KiB.
 #[derive(Clone, Copy)]
 struct Window {
     partitions: u32,
     batch_records: u32,
+    request_batches: u32,
     connections: u32,
     codec: &'static str,
 }
 
-const USUAL: Window = Window { partitions: 6, batch_records: 128, connections: 1, codec: "none" };
+const USUAL: Window =
+    Window { partitions: 6, batch_records: 128, request_batches: 1, connections: 1, codec: "none" };
 
 const fn produce(
     name: &'static str,
@@ -48,6 +55,11 @@ pub(super) const MEDIUM: Row = produce(
     "window-16k",
     |bench| Window { batch_records: 16, connections: 6, ..USUAL }.compare(bench),
     "batches of 16 KiB, 30 in flight",
+);
+pub(super) const JAVA: Row = produce(
+    "window-java",
+    |bench| Window { batch_records: 15, request_batches: 6, ..USUAL }.compare(bench),
+    "the requests of a Java producer, 5 in flight",
 );
 pub(super) const SINGLE: Row = produce(
     "window-1k",
@@ -74,6 +86,15 @@ pub(super) const LZ4: Row = produce(
     |bench| Window { codec: "lz4", ..USUAL }.compare(bench),
     "batches of 128 KiB before lz4",
 );
+pub(super) const ENCRYPTED: Row =
+    row("window-tls", encrypted, "batches of 128 KiB over TLS", &[RECORDS, CPU, CLIENT_CPU], KAFKA_GOALS);
+pub(super) const CLUSTER: Row = row(
+    "cluster-window",
+    cluster,
+    "batches of 128 KiB to three replicas",
+    &[RECORDS, CPU, CLIENT_CPU],
+    KAFKA_GOALS,
+);
 pub(super) const READ: Row = row(
     "window-read",
     read,
@@ -83,11 +104,11 @@ pub(super) const READ: Row = row(
 );
 
 impl Window {
-    /// Beside this load the compiler of a JVM gets little CPU, so its cost falls too slowly for [`rounds`] to notice.
     fn warm_kafka(self, bench: &mut Bench) -> Result<(), String> {
-        let runs = if bench.runs(On::Kafka) { 0 } else { WARM_SECONDS.div_ceil(bench.seconds) };
-        (0..runs)
-            .try_for_each(|_| self.after_writing(bench, DEFAULTS[2], |_, _, written| Ok(written)).map(drop))
+        if bench.runs(On::Kafka) {
+            return Ok(());
+        }
+        warm(bench, |bench| self.after_writing(bench, DEFAULTS[2], |_, _, written| Ok(written)))
     }
 
     fn compare(self, bench: &mut Bench) -> Result<Series, String> {
@@ -108,27 +129,66 @@ impl Window {
         if on != On::Floor {
             bench.broker(on)?.create(&topic, self.partitions, configs)?;
         }
+        let target = bench.broker(on)?.target();
+        let sample = then(&target, &topic, self.write(bench, &target, &topic, &[])?)?;
+        remove(bench, on, &topic).map(|()| sample)
+    }
+
+    fn write(self, bench: &Bench, target: &Target, topic: &str, more: &[&str]) -> Result<Sample, String> {
         bench.settle()?;
-        let Self { batch_records, connections, codec, .. } = self;
+        let Self { batch_records, request_batches, connections, codec, .. } = self;
         let options = format!(
-            "--idempotent --warm-up 0 --duration {} --batch-records {batch_records} --connections {connections} --compression {codec}",
+            "--idempotent --warm-up 0 --duration {} --batch-records {batch_records} --request-batches {request_batches} \
+             --connections {connections} --compression {codec}",
             bench.seconds
         );
-        let (target, before) = (bench.broker(on)?.target(), cpu_of_children(std::process::id())?);
-        let mut written = load::perf(&target, "produce", &topic, &Vec::from_iter(options.split(' ')))?;
+        let options = Vec::from_iter(options.split(' ').chain(more.iter().copied()));
+        let before = cpu_of_children(std::process::id())?;
+        let mut written = load::perf(target, "produce", topic, &options)?;
         written
             .insert(CLIENT_CPU.0, (cpu_of_children(std::process::id())? - before) / written["bytes"] * 1e9);
-        let sample = then(&target, &topic, written)?;
-        remove(bench, on, &topic).map(|()| sample)
+        Ok(written)
     }
 }
 
-/// Reads each record once, because a second pass would find it in the page cache.
+/// Beside this load the compiler of a JVM gets little CPU, so its cost falls too slowly for [`rounds`] to notice.
+fn warm(bench: &mut Bench, mut run: impl FnMut(&mut Bench) -> Result<Sample, String>) -> Result<(), String> {
+    (0..WARM_SECONDS.div_ceil(bench.seconds)).try_for_each(|_| run(bench).map(drop))
+}
+
+/// Reads each record once, as a consumer does.
 fn read(bench: &mut Bench) -> Result<Series, String> {
     USUAL.warm_kafka(bench)?;
-    let labels = Vec::from_iter(SIDES.iter().map(|(label, ..)| *label).filter(|label| *label != FLOOR));
     let consume = |target: &Target, topic: &str, _| {
         load::perf(target, "consume", topic, &["--warm-up", "0", "--fetch-wait", "1"])
     };
-    rounds(bench, &labels, |_| false, |bench, at| USUAL.after_writing(bench, SIDES[at], consume))
+    rounds(bench, &WITHOUT_FLOOR, |_| false, |bench, at| USUAL.after_writing(bench, SIDES[at], consume))
+}
+
+fn encrypted(bench: &mut Bench) -> Result<Series, String> {
+    let (_certificates, [ours, kafka]) = secure::start(bench, "SSL")?;
+    let measure = |bench: &mut Bench, at: usize| {
+        let ((_, on, configs), topic) = (SIDES[at], bench.topic_name(USUAL.partitions));
+        let broker = if on == On::Kafka { &kafka } else { &ours };
+        broker.create(&topic, USUAL.partitions, configs)?;
+        let clients = broker.clients.as_ref().ok_or("no settings for clients")?.to_string_lossy();
+        let sample = USUAL.write(bench, &broker.target(), &topic, &["--command-config", &clients])?;
+        broker.delete(&topic).map(|()| sample)
+    };
+    warm(bench, |bench| measure(bench, 2))?;
+    rounds(bench, &WITHOUT_FLOOR, |_| false, measure)
+}
+
+/// Each of the three leaders has a connection.
+fn cluster(bench: &mut Bench) -> Result<Series, String> {
+    let measure = |bench: &mut Bench, at: usize| {
+        let ((_, on, configs), topic) = (SIDES[at], bench.topic_name(USUAL.partitions));
+        let nodes = bench.cluster(on)?;
+        nodes.create((&topic, 3), USUAL.partitions, &[configs, &[IN_SYNC]].concat())?;
+        let target = nodes.target();
+        let sample = USUAL.write(bench, &target, &topic, &[])?;
+        bench.cluster(on)?.delete(&topic).map(|()| sample)
+    };
+    warm(bench, |bench| measure(bench, 2))?;
+    rounds(bench, &WITHOUT_FLOOR, |_| false, measure)
 }

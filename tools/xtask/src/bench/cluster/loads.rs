@@ -11,7 +11,7 @@ use crate::clock::now;
 
 const LOAD: Shape =
     Shape { partitions: 6, record: 1024, batch: 128 << 10, codec: "none", conf: &[], bytes: 800_000_000 };
-pub(super) const IN_SYNC: &str = "min.insync.replicas=2";
+pub(in crate::bench) const IN_SYNC: &str = "min.insync.replicas=2";
 
 pub(in crate::bench) fn produce(bench: &mut Bench) -> Result<Series, String> {
     let seconds = bench.seconds;

@@ -16,13 +16,13 @@ use super::broker::On;
 pub(in crate::bench) use changes::controller;
 pub(in crate::bench) use gaps::gap;
 pub(in crate::bench) use history::history;
-pub(in crate::bench) use loads::{produce, single};
+pub(in crate::bench) use loads::{IN_SYNC, produce, single};
 pub(in crate::bench) use sizes::{memory, start};
 pub(in crate::bench) use transactions::offsets_loop;
 
 impl Bench {
     /// The long-lived cluster of a kind, started when first needed.
-    fn cluster(&mut self, on: On) -> Result<&Nodes, String> {
+    pub(super) fn cluster(&mut self, on: On) -> Result<&Nodes, String> {
         let dir = self.data.join(format!("cluster-{on:?}").to_lowercase());
         if self.cluster_place(on).is_none() {
             let started = Nodes::start(on, &dir, "")?;

@@ -169,7 +169,7 @@ impl Nodes {
     }
 
     /// Creates a topic with so many replicas of each partition and waits until they are in sync.
-    pub(super) fn create(
+    pub(in crate::bench) fn create(
         &self,
         (topic, replicas): (&str, u32),
         partitions: u32,
@@ -183,7 +183,7 @@ impl Nodes {
         self.whole().map(|_| ())
     }
 
-    pub(super) fn delete(&self, topic: &str) -> Result<(), String> {
+    pub(in crate::bench) fn delete(&self, topic: &str) -> Result<(), String> {
         self.cli(&["topic", "delete", topic]).map(|_| ())
     }
 

@@ -94,7 +94,8 @@ pub(super) const TABLES: &[Table] = &[
         ("window", "", "128 KiB"), ("window-16k", "", "16 KiB, 30 in flight"), ("window-1k", "", "single records"),
         ("window-1m", "", "1,000 KiB"), ("window-1", "", "128 KiB, one partition"),
         ("window-100", "", "128 KiB, 100 partitions"), ("window-lz4", "", "128 KiB before lz4"),
-        ("window-read", "", "reading the first load"),
+        ("window-java", "", "six batches of 15 KiB per request"), ("window-tls", "", "128 KiB over TLS"),
+        ("cluster-window", "", "128 KiB, three replicas"), ("window-read", "", "reading the first load"),
     ]),
     table("partitions", KAFKA, &[
         ("flushed-partitions", " 6", "6 partitions"), ("flushed-partitions", " 100", "100 partitions"),
