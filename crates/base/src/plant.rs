@@ -102,8 +102,6 @@ bugs! {
     B35 Node "Let two threads flush one file at once.",
     B36 Node "Journal the tail of a log whose earlier bytes are not durable.",
     B37 Node "Add entries to the journal while it is being drained.",
-    B38 Node "Stage an append whose response does not wait for a flush.",
-    B39 Node "Flush the file system without writing the staged appends.",
     B40 Node "Repair a log without restoring the transaction markers among its losses.",
     B41 Node "Serve a batch that another reader has found corrupt.",
     B42 Node "Take a raised base offset for a gap from compaction.",

@@ -28,9 +28,8 @@ use cluster::Endpoint;
 use cluster::acl::AclSet;
 use cluster::config::{NodeConfig, Overrides};
 use replica::Replica;
-use seglog::dir::{JournalPlan, LogDir, OpenDirError};
+use seglog::dir::{JournalPlan, JournalSizes, LogDir, OpenDirError};
 use seglog::disk::{Disk, DiskError};
-use seglog::staging::{StagingPlan, StagingPool};
 use seglog::text::DirIdentity;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -49,10 +48,8 @@ pub struct Boot {
     pub directory: String,
     /// Its other log directories.
     pub more_disks: Vec<DiskToOpen>,
-    /// The size of the journal of each.
-    pub journal_bytes: u64,
-    /// The memory for direct writes. `None` writes everything through the page cache.
-    pub staging: Option<StagingPlan>,
+    /// The sizes of the journal of each.
+    pub journal_sizes: JournalSizes,
     /// The sizes of the objects of tiered topics.
     pub tier_sizes: tier::Sizes,
     /// Names this boot of the machine.
@@ -300,10 +297,7 @@ fn start(
     let mut others = followers_of(view, &shared, &identity, &rng);
     // Reactors get a view last, so that the requests that it releases reach owners that have it too.
     let readers = others.keys().copied().chain((0..boot.reactors).map(Owner::Reactor)).collect();
-    if let Some(pool) = boot.staging.map(StagingPool::new) {
-        shared.directories.online().for_each(|dir| dir.use_staging(&pool));
-    }
-    let journal = JournalPlan { bytes: boot.journal_bytes, stamp: boot.secret.number(b"journal") };
+    let journal = JournalPlan { sizes: boot.journal_sizes, stamp: boot.secret.number(b"journal") };
     let storage =
         Storage::new(view.clone(), shared.clone(), readers, (journal, boot.tier_sizes), rng.fork(9), now);
     let latest_view = storage.latest_view();

@@ -11,7 +11,6 @@ use bytes::Bytes;
 use cluster::Endpoint;
 use cluster::config::{Layers, NodeConfig, Overrides};
 use seglog::disk::MemDisk;
-use seglog::staging::StagingPlan;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use wire::create_topics::{CreatableTopic, CreateTopicsRequest};
@@ -110,8 +109,7 @@ impl TestNode {
             disk: Arc::new(disk.clone()),
             directory: "data".into(),
             more_disks: Vec::new(),
-            journal_bytes: 16 << 10,
-            staging: Some(StagingPlan { round: 256, ..StagingPlan::TINY }),
+            journal_sizes: seglog::dir::JournalSizes::tiny(16 << 10),
             tier_sizes: tier::Sizes::TINY,
             boot_id: format!("boot-{}", disk.operations()),
             endpoints: vec![Endpoint { listener: "PLAINTEXT".into(), host: "node".into(), port: 9092 }],

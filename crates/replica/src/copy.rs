@@ -235,7 +235,6 @@ impl Inner {
             return Err(differs(batches.first().base_offset));
         }
         let committed = leader.high_watermark();
-        self.log.allow_staging(false);
         let appended = self.log.append_copy(batches, leader.epoch, now);
         let appended = appended.map_err(|error| refusal(error, committed))?;
         let moved = leader.appended(self.log.end());

@@ -256,7 +256,6 @@ impl Inner {
     ) -> Result<Copied, FetchedError> {
         let mut bytes = 0;
         if let Some(batches) = batches {
-            self.allow_staging(true);
             bytes = self.log.append_as_follower(batches, now).map_err(FetchedError::Append)?.bytes;
         }
         let Role::Follows(follows) = &mut self.role else {

@@ -394,10 +394,6 @@ impl Replica {
     pub fn configure(&self, config: Arc<TopicConfig>, producer_expiration: Span, fx: &mut Effects) {
         let mut inner = self.inner();
         inner.log.configure(log_config(&config, producer_expiration));
-        if config.durability != Durability::Flushed {
-            // The high watermark is about to pass records that are not flushed.
-            let _written_by_the_next_flush = inner.log.end_staging();
-        }
         let moved = inner.role.leader_mut().is_some_and(|leader| leader.set_rules(rules(&config)));
         inner.config = config;
         inner.background.reconsider_compaction();
@@ -510,7 +506,6 @@ impl Inner {
         now: Now,
         waiter: Waiter,
     ) -> Result<Appended, ProduceError> {
-        self.allow_staging(acks == Acks::All || planted!(B38));
         let is_handing_over = self.is_handing_over();
         let Some(leader) = self.role.leader_mut() else { return Err(not_leader()) };
         let committed = leader.high_watermark();
@@ -544,14 +539,6 @@ impl Inner {
             records: if appended.duplicate { 0 } else { (appended.end.0 - appended.base.0).unsigned_abs() },
             notices: if moved { self.notices_if(true) } else { self.waiters.followers(self.bytes) },
         })
-    }
-
-    /// A move to another directory copies the files, so they have to be complete.
-    fn allow_staging(&mut self, waits_for_commit: bool) {
-        let is_flushed = self.config.durability == Durability::Flushed;
-        self.log.allow_staging(
-            waits_for_commit && is_flushed && self.config.writes_directly && !self.background.is_moving,
-        );
     }
 
     /// The notices for waiters if the high watermark has moved.

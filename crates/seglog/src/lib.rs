@@ -20,7 +20,6 @@ pub mod producer;
 mod record_codec;
 mod scan;
 mod segment;
-pub mod staging;
 pub mod stopped;
 pub mod text;
 

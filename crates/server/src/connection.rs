@@ -43,18 +43,13 @@ pub(crate) enum Sent {
 impl Outbox {
     pub(crate) fn push(&mut self, response: EncodedFrame) {
         self.bytes += response.len();
-        for mut fragment in response.fragments {
-            // Staged bytes are taken now, while they are in memory.
-            let mut staged = Vec::new();
-            if let Fragment::File { file, position, length } = &mut fragment {
-                staged = file.staged_end(*position, (*length).into());
-                *length -= u32::try_from(staged.iter().map(Bytes::len).sum::<usize>()).unwrap_or(*length);
+        self.queue.extend(response.fragments.into_iter().filter_map(|fragment| match &fragment {
+            Fragment::File { length: 0, .. } => None,
+            Fragment::File { file, position, length } => {
+                Some(file.in_memory(*position, (*length).into()).map_or(fragment, Fragment::Bytes))
             }
-            let is_empty = matches!(fragment, Fragment::File { length: 0, .. });
-            self.queue.extend(
-                (!is_empty).then_some(fragment).into_iter().chain(staged.into_iter().map(Fragment::Bytes)),
-            );
-        }
+            Fragment::Bytes(_) => Some(fragment),
+        }));
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -224,55 +219,14 @@ const IO_SLICES: usize = 64;
 #[cfg(test)]
 mod tests {
     use super::*;
-    use base::{EndOffset, LeaderEpoch, Now, PartitionIndex, TopicId, Uuid};
-    use seglog::dir::LogDir;
-    use seglog::disk::MemDisk;
-    use seglog::staging::{StagingPlan, StagingPool};
-    use seglog::{Log, LogConfig, Origin, PartitionName};
-    use wire::record::{BatchBuilder, BatchMeta, CheckedBatches, RecordFields, parse_batches};
+    use seglog::disk::BufferFile;
 
     #[test]
-    fn only_what_a_file_has_is_left_to_sendfile() {
-        let dir = LogDir::open(Arc::new(MemDisk::new()), "boot").unwrap();
-        dir.use_staging(&StagingPool::new(StagingPlan::TINY));
-        let name = PartitionName::new("t", PartitionIndex(0)).unwrap();
-        let mut log =
-            Log::create(&dir, &name, TopicId(Uuid([5; 16])), LogConfig::default(), Now::default()).unwrap();
-        log.allow_staging(true);
-        for fill in 0..20 {
-            let outcomes = dir.flush_round(log.flush_job().into_iter().collect()).unwrap();
-            outcomes.iter().for_each(|outcome| log.flushed_to(outcome));
-            let mut batch = BatchBuilder::new(BatchMeta::default());
-            batch.push(&RecordFields { value: Some(&[fill; 500]), ..RecordFields::default() });
-            let bytes = batch.finish();
-            log.append(
-                &CheckedBatches::from_produce(&bytes).unwrap(),
-                Origin::Broker,
-                LeaderEpoch(0),
-                Now::default(),
-            )
-            .unwrap();
-        }
-        for (from, files) in [(19, 0), (0, 1)] {
-            let slice = log.read(EndOffset(from), u64::MAX, log.end(), true).unwrap().unwrap();
-            let (mut outbox, length) = (Outbox::default(), slice.length.try_into().unwrap());
-            outbox.push(EncodedFrame {
-                fragments: vec![Fragment::File { file: slice.file, position: slice.position, length }],
-            });
-            assert_eq!(
-                outbox.queue.iter().filter(|part| matches!(part, Fragment::File { .. })).count(),
-                files
-            );
-            let read = |part| match part {
-                Fragment::Bytes(bytes) => bytes,
-                Fragment::File { file, position, length } => {
-                    read_range(&file.held_open().unwrap(), position, length).unwrap()
-                }
-            };
-            let sent = Vec::from_iter(outbox.queue.into_iter().flat_map(read));
-            let batches =
-                parse_batches(&sent).map(Result::unwrap).inspect(|batch| batch.check_crc().unwrap());
-            assert!(batches.map(|batch| batch.header().base_offset).eq(from..20));
-        }
+    fn a_file_in_memory_is_not_left_to_sendfile() {
+        let file: Arc<dyn DiskFile> = Arc::new(BufferFile(Bytes::from_static(b"0123456789")));
+        let range = |position, length| Fragment::File { file: Arc::clone(&file), position, length };
+        let mut outbox = Outbox::default();
+        outbox.push(EncodedFrame { fragments: vec![range(2, 3), range(5, 0), range(8, 2)] });
+        assert_eq!((outbox.leading_bytes().concat(), outbox.queue.len()), (b"23489".to_vec(), 2));
     }
 }

@@ -181,8 +181,7 @@ impl SimNode {
             disk: Arc::new(HandleCache::new(Arc::new(self.disk.clone()), self.open_files)),
             directory: "data".into(),
             more_disks: Vec::new(),
-            journal_bytes: 4 << (10 + journal_size),
-            staging: (journal_size % 2 == 1).then_some(seglog::staging::StagingPlan::TINY),
+            journal_sizes: seglog::dir::JournalSizes::tiny(4 << (10 + journal_size)),
             tier_sizes: broker::tier::Sizes::TINY,
             boot_id: format!("boot-{}", self.incarnation),
             endpoints,
@@ -264,8 +263,7 @@ impl SimNode {
     pub(crate) fn crash(&mut self, rng: &mut Rng, survive: u8) {
         // A node that crashes during startup may not have removed the marker of a clean shutdown yet.
         self.crashed |= self.booted().is_some();
-        // It is dropped after the crash, because a log that is closed writes its staged bytes.
-        let _process = std::mem::replace(&mut self.process, Process::None);
+        self.process = Process::None;
         self.disk.fail_from(None);
         let keeps_page_cache = self.disk.has_lost_writes() && rng.chance(1, 2);
         self.disk =

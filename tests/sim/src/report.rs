@@ -98,8 +98,6 @@ pub const MARKS: &[&str] = &[
     "session_of_waiting_member",
     "shard_lost",
     "shard_resigned",
-    "staged_bytes_spilled",
-    "staging_begun",
     "static_member_replaced",
     "tail_truncated",
     "tails_flushed_with_file_system",

@@ -33,7 +33,6 @@ const CASES: &[Case] = &[
     case("index.interval.bytes log.index.interval.bytes", "10", |t| t.with_file("log.index.size.max.bytes=48").fill(20, 10).segments("t") > 1),
     case("flush.messages log.flush.interval.messages", "9223372036854775807", acknowledges_before_the_flush),
     case("ottla.durability", "replicated", acknowledges_before_the_flush),
-    case("ottla.direct.writes.enable", "false", busy_partition_is_never_staged),
     case("compression.type", "zstd", |t| stored(t.node()).attributes.compression() == Ok(Compression::Zstd)),
     case("compression.gzip.level", "1", |t| is_larger(t, "compression.type=gzip")),
     case("compression.zstd.level", "-100", |t| is_larger(t, "compression.type=zstd")),
@@ -147,13 +146,6 @@ fn malformed_compressed_batch_is_stored(trial: &Trial) -> bool {
     let mut site = trial.node();
     let plain = batch(BatchMeta::default(), site.now(), b"key", None);
     site.produce(plain.finish_compressed(Compression::Gzip, b"not gzip")) == 0
-}
-
-fn busy_partition_is_never_staged(trial: &Trial) -> bool {
-    let mut site = trial.node();
-    let _earlier = base::marks::take();
-    site.fill(20, 500);
-    !base::marks::take().contains_key("staging_begun")
 }
 
 fn producer_is_forgotten(trial: &Trial) -> bool {

@@ -26,6 +26,7 @@ pub(super) const INSTEAD: &[(&[&str], &str)] = &[
         &["follower.fetch.last.tiered.offset.enable"],
         "a new replica of a tiered partition always begins at the tier end",
     ),
+    (&["ottla.direct.writes.enable"], "segments are always written through the page cache"),
     (&["metadata.log.dir"], "the metadata log is kept in the first of log.dirs"),
     (&["log.cleaner.enable"], "topics with cleanup.policy=compact are always compacted"),
     (&["metric.reporters"], "no Java class is loaded; metrics are served at /metrics"),

@@ -20,9 +20,6 @@ pub const PRODUCER_ID_FLOOR_KEY: &str = "ottla.producer.id.floor";
 /// The key that switches the validation of compressed batches off.
 pub(super) const VALIDATION_KEY: &str = "ottla.compression.validation.enable";
 
-/// The key that switches direct writes off.
-pub(super) const DIRECT_WRITES_KEY: &str = "ottla.direct.writes.enable";
-
 /// The key that makes retention go by timestamps alone.
 pub(super) const RETENTION_ARRIVAL_KEY: &str = "ottla.retention.arrival.time.enable";
 
@@ -129,15 +126,13 @@ pub(super) const OWN_KEYS: &[ConfigKey] = &[
         ),
     ),
     row(
-        DIRECT_WRITES_KEY,
+        "ottla.direct.writes.enable",
         Kind::Boolean,
         Some("true"),
         Valid::Any,
         Update::Dynamic,
         None,
-        Effect::Used(
-            "Whether the busiest partitions of `flushed` topics are written without the page cache, on ext4 and XFS. That saves CPU, and takes up to 48 MiB of memory.",
-        ),
+        Effect::None,
     ),
     row(
         VALIDATION_KEY,

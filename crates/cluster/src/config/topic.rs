@@ -3,7 +3,7 @@
 use super::key::items;
 use super::layers::{Layers, Overrides};
 use super::mirror::{Cuts, MIRROR_PROMOTED_KEY, Mirroring, follows_log_start};
-use super::own_keys::{DIRECT_WRITES_KEY, RATIO_CHECK_KEY, RETENTION_ARRIVAL_KEY, VALIDATION_KEY};
+use super::own_keys::{RATIO_CHECK_KEY, RETENTION_ARRIVAL_KEY, VALIDATION_KEY};
 use super::schemas::SchemaChecks;
 use super::throttle::{FOLLOWER_THROTTLED_KEY, LEADER_THROTTLED_KEY, Throttled};
 use super::tiering::Tiering;
@@ -79,8 +79,6 @@ pub struct TopicConfig {
     pub ratio_check_bytes: u32,
     /// Whether compressed batches are validated even if no other setting needs their records.
     pub validates_compressed: bool,
-    /// Whether large flush rounds may bypass the page cache.
-    pub writes_directly: bool,
     /// How many in-sync replicas acks=all needs.
     pub min_isr: MinIsr,
     /// How long records are kept; `None` for ever.
@@ -146,7 +144,6 @@ impl TopicConfig {
             max_decompressed_bytes: get.unsigned("max.decompressed.message.bytes"),
             ratio_check_bytes: get.broker_text(RATIO_CHECK_KEY).trim().parse().unwrap_or(0),
             validates_compressed: !get.broker_text(VALIDATION_KEY).trim().eq_ignore_ascii_case("false"),
-            writes_directly: !get.broker_text(DIRECT_WRITES_KEY).trim().eq_ignore_ascii_case("false"),
             min_isr: layers.min_isr(topic).unwrap_or(MinIsr::Fixed(1)),
             retention: get.limit("retention.ms").filter(|_| !follows_log_start(topic)),
             retention_counts_arrival: !get

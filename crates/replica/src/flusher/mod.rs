@@ -19,7 +19,7 @@ use crate::{Bounds, Replica};
 use base::{EndOffset, Instant, Now, Span, hit, planted};
 use core::mem::take;
 use seglog::PartitionName;
-use seglog::dir::{FlushKind, FlushNeed, FlushOutcome, Flushed, LogDir, Track};
+use seglog::dir::{FlushKind, FlushOutcome, Flushed, LogDir, Track};
 use seglog::disk::DiskError;
 use seglog::text::Offsets;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
@@ -35,10 +35,6 @@ const TIDY_AFTER: Span = Span::from_millis(500);
 
 /// From this duration on, rounds save flushes.
 const SLOW_ROUND: Span = Span::from_secs(1);
-
-/// A partition that gets this much during its round is a stream of batches. The journal would write them twice, in
-/// rounds that are too short to combine them.
-const STREAM_BYTES: u64 = 12 << 10;
 
 /// A turn of a track: a round, or upkeep. The turns of one track do not overlap.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -181,10 +177,7 @@ impl Flusher {
         let mut done =
             FlushDone { turn, replicas, outcomes: Ok(Vec::new()), deferred, left, has_probed: false };
         let Some(_open) = self.unless_closed() else { return done };
-        let mut state = self.state();
-        self.tracks[turn.track].set_concurrent(state.tracks.is_concurrent(turn.track));
-        let queued = state.tracks.take(turn.track);
-        drop(state);
+        let queued = self.state().tracks.take(turn.track);
         done.outcomes = match KINDS[turn.track] {
             Some(_) => self.run_round(queued, &mut done),
             None => self.run_upkeep(&mut done).map(|()| Vec::new()),
@@ -252,7 +245,7 @@ impl Flusher {
                     reporting.extend(after.reports.then(|| replica.clone()));
                     let list =
                         if outcome.flushed == Flushed::Postponed { &mut postponed } else { &mut queued };
-                    list.extend(after.need.map(|need| (replica, kind_after_round(need))));
+                    list.extend(after.need.map(|need| (replica, need.kind)));
                 }
             }
             Err(_) if planted!(B1) => {
@@ -331,10 +324,6 @@ impl Flusher {
             .write_high_watermarks(&high_watermarks)
             .and_then(|()| self.dir.close(&ends, &starts, broker_epoch));
     }
-}
-
-const fn kind_after_round(need: FlushNeed) -> FlushKind {
-    if need.bytes >= STREAM_BYTES { FlushKind::Bulk } else { need.kind }
 }
 
 /// Whether batches have an abort marker, which even a `replicated` topic flushes (rule C20).

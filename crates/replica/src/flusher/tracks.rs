@@ -16,10 +16,8 @@ pub(super) const KINDS: [Option<FlushKind>; 7] = {
 pub(super) const JOURNAL: usize = 0;
 pub(super) const UPKEEP: usize = FLUSH_TRACKS - 1;
 
-/// From this duration of a turn on, concurrent flushes save more time than their threads cost.
-const LONG_TURN: Span = Span::from_millis(1);
-/// The same for bulk on a fast device. Its turns follow each other without a pause, so shorter ones only add flushes.
-const LONG_BULK_TURN: Span = Span::from_millis(4);
+/// From this latency of the device on, a flush is worth more than it costs if it spares the wait for another.
+const SLOW_FLUSH: Span = Span::from_millis(1);
 /// With more partitions in a round of the journal, a flush for each would overload the device.
 const LIGHT_ROUND_MAX: usize = 4;
 /// The partitions of a short bulk round. One more would flush the whole file system.
@@ -38,8 +36,6 @@ pub(super) struct Tracks<P> {
     /// By kind. A partition is in one of them at most, and in none while it is being flushed.
     queues: [Vec<P>; 3],
     phases: [Phase; FLUSH_TRACKS],
-    /// A moving average of the durations of each track's rounds.
-    durations: [Option<Span>; FLUSH_TRACKS],
     /// The latency of the device: it follows the journal's rounds down at once and up slowly, so load hardly raises it.
     latency: Option<Span>,
     /// The partitions in the journal's current round.
@@ -58,8 +54,8 @@ enum Phase {
 
 impl<P> Default for Tracks<P> {
     fn default() -> Self {
-        let (queues, phases, durations) = Default::default();
-        Self { queues, phases, durations, latency: None, journaled: 0, short_rounds: 0 }
+        let (queues, phases) = Default::default();
+        Self { queues, phases, latency: None, journaled: 0, short_rounds: 0 }
     }
 }
 
@@ -78,7 +74,7 @@ impl<P> Tracks<P> {
     /// On a slow device with little load, a flush of the segment ends sooner than the journal's next round.
     fn overtakes_journal(&self) -> bool {
         self.phases[JOURNAL] == Phase::Running
-            && self.latency >= Some(LONG_TURN)
+            && self.latency >= Some(SLOW_FLUSH)
             && self.queues[FlushKind::Tail as usize].is_empty()
             && self.journaled + self.queues[FlushKind::Files as usize].len() <= LIGHT_ROUND_MAX
             && [Phase::Idle, Phase::Started].iter().any(|phase| self.find(FlushKind::Files, *phase).is_some())
@@ -133,23 +129,10 @@ impl<P> Tracks<P> {
     /// Ends a turn. It has a duration if it has reached the device.
     pub(super) fn end(&mut self, track: usize, duration: Option<Span>) {
         self.phases[track] = Phase::Idle;
-        if let Some(new) = duration.map(Span::as_nanos) {
-            let old = self.durations[track].map_or(new, Span::as_nanos);
-            self.durations[track] = Some(Span::from_nanos(old - old / 8 + new / 8));
-            if track == JOURNAL {
-                let old = self.latency.map_or(new, Span::as_nanos);
-                self.latency = Some(Span::from_nanos(new.min(old + old / 16)));
-            }
+        if let Some(new) = duration.filter(|_| track == JOURNAL).map(Span::as_nanos) {
+            let old = self.latency.map_or(new, Span::as_nanos);
+            self.latency = Some(Span::from_nanos(new.min(old + old / 16)));
         }
-    }
-
-    /// Whether a track should flush the files of a round concurrently.
-    pub(super) fn is_concurrent(&self, track: usize) -> bool {
-        if KINDS[track] == Some(FlushKind::Bulk) {
-            return self.latency >= Some(LONG_TURN)
-                || self.durations[track].is_none_or(|duration| duration >= LONG_BULK_TURN);
-        }
-        self.durations[track].max(self.durations[JOURNAL]).is_none_or(|duration| duration >= LONG_TURN)
     }
 
     pub(super) fn are_idle(&self) -> bool {
@@ -187,15 +170,6 @@ mod tests {
         assert_eq!(started, [Some(5), None, Some(1), Some(2), Some(JOURNAL)]);
         tracks.end(5, None);
         assert_eq!((tracks.start_next(), tracks.take(5)), (Some(5), vec![1]));
-    }
-
-    #[test]
-    fn bulk_is_flushed_concurrently_if_its_turns_are_long_or_the_device_is_slow() {
-        for (flush, turn, is_concurrent) in [(200, 2_000, false), (200, 15_000, true), (1_500, 2_000, true)] {
-            let mut tracks = with_flushes_of(flush);
-            tracks.end(5, Some(Span::from_micros(turn)));
-            assert_eq!(tracks.is_concurrent(5), is_concurrent, "{flush} {turn}");
-        }
     }
 
     #[test]

@@ -170,7 +170,7 @@ impl Collected {
         let disk = |error: seglog::disk::DiskError| UploadError::Disk(error.to_string());
         let (before, modified) = (self.batches.as_ref().len(), file.modified().map_err(disk)?);
         // A backlog must not evict the recent records from the page cache.
-        let is_cold = !file.is_cached(*position, *length) && file.staged_end(*position, *length).is_empty();
+        let is_cold = !file.is_cached(*position, *length);
         let file = if is_cold { file.clone().uncached().map_err(disk)? } else { file.clone() };
         let room = self.batches.room(usize::try_from(*length).unwrap_or(0), *position);
         let (read, mut kept, mut has_room) = (file.read_at(room, *position).map_err(disk)?, before, true);

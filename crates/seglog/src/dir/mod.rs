@@ -23,7 +23,7 @@ mod track;
 pub(crate) use arrivals::StoredArrival;
 pub use foreign::find_kafka_file;
 pub(crate) use gaps::GapRule;
-pub use journal::{JOURNAL_BYTES, JournalFault, JournalPlan};
+pub use journal::{JournalFault, JournalPlan, JournalSizes};
 pub(crate) use journal::{Journaled, TAIL_BYTES_MAX, Tail, entry_bytes};
 pub(crate) use partition::{FUTURE, marked_name, topic_in};
 pub use partition::{RemoveDirJob, parse_retained};
@@ -37,7 +37,6 @@ pub use track::{FlushKind, FlushNeed, FlushThreads, Track};
 use crate::disk::{Consequence, Disk, DiskError, DiskErrorKind, DiskFile, OpenMode};
 use crate::durable::{read_small, remove_if_there, seal, sync_parent, unseal, write_small};
 use crate::names::{self, PartitionName};
-use crate::staging::StagingPool;
 use crate::text::{self, DirIdentity, Offsets};
 use base::{EndOffset, planted};
 use fence::Fence;
@@ -63,7 +62,6 @@ pub struct LogDir {
     boot: Box<str>,
     fence: Fence,
     threads: OnceLock<Arc<dyn FlushThreads>>,
-    staging: OnceLock<Arc<StagingPool>>,
     is_slow: AtomicBool,
     reserve: Reserve,
     producers: Arc<crate::producer::Tally>,
@@ -163,7 +161,6 @@ impl LogDir {
             boot: boot.into(),
             fence: Fence::default(),
             threads: OnceLock::new(),
-            staging: OnceLock::new(),
             is_slow: AtomicBool::new(false),
             reserve: Reserve::default(),
             producers: Arc::default(),
@@ -270,17 +267,6 @@ impl LogDir {
     #[must_use]
     pub fn fenced(&self) -> Option<&DiskError> {
         self.fence.cause()
-    }
-
-    /// From now on, its logs may stage appends in this pool, if the disk has direct writes.
-    pub fn use_staging(&self, pool: &Arc<StagingPool>) {
-        if self.disk.has_direct_writes() {
-            let _set_once = self.staging.set(Arc::clone(pool));
-        }
-    }
-
-    pub(crate) fn staging(&self) -> Option<&Arc<StagingPool>> {
-        self.staging.get()
     }
 
     /// # Errors

@@ -8,7 +8,6 @@ use crate::disk::{DiskError, DiskFile};
 use crate::durable::Replacement;
 use crate::log::Lease;
 use crate::segment::IndexWrite;
-use crate::staging::StagedFile;
 use base::{EndOffset, hit, planted};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -28,8 +27,6 @@ pub struct FlushJob {
     pub(crate) files: Vec<Arc<dyn DiskFile>>,
     /// Set if the journal can stand in for the only one of `files`, and nothing else has to be flushed.
     pub(crate) tail: Option<Tail>,
-    /// The one of `files` whose end may be in memory.
-    pub(crate) staged: Option<Arc<StagedFile>>,
     /// Indexes of segments that were closed: behind a flush point they are not made anew from the log.
     pub(crate) indexes: Vec<IndexWrite>,
     /// The partition's directory, and whether it has names that are not durable.
@@ -152,15 +149,14 @@ impl LogDir {
         Ok(outcomes)
     }
 
-    /// Does what rounds leave for later: records the flush points, and releases a journal and staging memory that were not used
+    /// Does what rounds leave for later: records the flush points, and drains a journal that was not used
     /// since the last call. False if it has to be called again. Waits for the device.
     ///
     /// # Errors
     /// As [`LogDir::flush_on`].
     pub fn tidy(&self, track: &Track) -> Result<bool, DiskError> {
         self.flush_on(track, Vec::new())?;
-        let is_trimmed = self.staging().is_none_or(|pool| pool.trim());
-        Ok(self.drain_idle_journal(track)? && is_trimmed && !self.points().has_unrecorded())
+        Ok(self.drain_idle_journal(track)? && !self.points().has_unrecorded())
     }
 
     /// While the device is slow, the number of flushes decides how long a round takes, so fewer files are flushed one by one.
@@ -194,10 +190,6 @@ impl LogDir {
         let (files, dirs) = (jobs.iter().map(|job| job.files.len()).sum::<usize>(), changed_dirs(jobs));
         if self.prefers_sync_fs((files + dirs.len()).max(epochs.len() * FLUSHES_PER_EPOCH)) {
             hit!(round_flushed_file_system);
-            // The file system does not have staged bytes (rule B39).
-            let staged = jobs.iter().filter_map(|job| job.staged.clone()).filter(|_| !planted!(B39));
-            let writes = staged.map(|file| Box::new(move || file.write_out()) as Flush);
-            self.sync_each(track, std::iter::empty(), writes.collect())?;
             self.sync_fs()?;
             return Ok(outcomes);
         }

@@ -36,7 +36,6 @@ fn job(dir: &LogDir, number: i32, end: i64) -> FlushJob {
         generation: dir.points().generation(key(number)),
         files: vec![file],
         tail: None,
-        staged: None,
         indexes: Vec::new(),
         dir: "t-0".into(),
         dir_is_dirty: false,

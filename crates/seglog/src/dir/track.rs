@@ -3,7 +3,7 @@
 use super::LogDir;
 use crate::disk::{DiskError, DiskFile};
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, mpsc};
 
 /// A call that waits for the device.
@@ -36,7 +36,6 @@ pub struct Track {
     kind: Option<FlushKind>,
     /// Counts the calls that have waited for the device.
     progress: Arc<AtomicU64>,
-    is_concurrent: AtomicBool,
 }
 
 /// Threads that flush the files of a round concurrently.
@@ -58,11 +57,6 @@ impl Track {
         self.progress.load(Ordering::Relaxed)
     }
 
-    /// Whether rounds use [`FlushThreads`]. On a fast device, waking them costs more than it saves.
-    pub fn set_concurrent(&self, is_concurrent: bool) {
-        self.is_concurrent.store(is_concurrent, Ordering::Relaxed);
-    }
-
     pub(super) fn uses_journal(&self) -> bool {
         self.kind.is_none_or(|kind| kind == FlushKind::Tail)
     }
@@ -79,9 +73,16 @@ impl Track {
 }
 
 impl LogDir {
-    /// From now on, concurrent tracks flush their files on these threads.
+    /// From now on, rounds flush their files concurrently, on these threads.
     pub fn use_threads(&self, threads: Arc<dyn FlushThreads>) {
         let _set_once = self.threads.set(threads);
+    }
+
+    /// Starts the writeback of files on another thread, if one is free.
+    pub(super) fn write_behind(&self, files: Vec<Arc<dyn DiskFile>>) {
+        if let Some(threads) = self.threads.get().filter(|_| !files.is_empty()) {
+            threads.offer(Box::new(move || files.iter().for_each(|file| file.write_behind(0, 0))));
+        }
     }
 
     /// Makes a few files durable, and runs `others` with them. Waits for the device.
@@ -91,16 +92,9 @@ impl LogDir {
         files: impl Iterator<Item = &'f Arc<dyn DiskFile>>,
         others: Vec<Flush>,
     ) -> Result<(), DiskError> {
-        let files = Vec::from_iter(files.cloned());
-        let is_concurrent = track.is_concurrent.load(Ordering::Relaxed) && files.len() + others.len() > 1;
-        let threads = self.threads.get().filter(|_| is_concurrent);
-        if threads.is_none() && files.len() > 1 {
-            // The device then works on all of them: six files of 128 KiB take 0.95 ms instead of 1.75.
-            files.iter().for_each(|file| file.write_behind(0, 0));
-        }
-        let mut flushes =
-            files.into_iter().map(|file| Box::new(move || file.sync_data()) as Flush).chain(others);
-        match threads {
+        let files = files.cloned().map(|file| Box::new(move || file.sync_data()) as Flush);
+        let mut flushes = Vec::from_iter(files.chain(others)).into_iter();
+        match self.threads.get().filter(|_| flushes.len() > 1) {
             Some(threads) => run_concurrently(&**threads, track, flushes),
             None => flushes.try_for_each(|flush| track.counted(flush())),
         }

@@ -33,8 +33,8 @@ impl DiskFile for BufferFile {
         read_only()
     }
 
-    fn staged_end(&self, at: u64, length: u64) -> Vec<Bytes> {
-        vec![self.range(at, length)]
+    fn in_memory(&self, at: u64, length: u64) -> Option<Bytes> {
+        Some(self.range(at, length))
     }
 
     fn sync_data(&self) -> Result<(), DiskError> {

@@ -409,10 +409,6 @@ impl Disk for HandleCache {
         self.shared.sync_fs()
     }
 
-    fn has_direct_writes(&self) -> bool {
-        self.shared.disk.has_direct_writes()
-    }
-
     fn is_sync_fs_reliable(&self) -> bool {
         self.shared.disk.is_sync_fs_reliable()
     }

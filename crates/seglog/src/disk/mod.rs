@@ -91,11 +91,6 @@ pub trait Disk: Send + Sync + std::fmt::Debug {
     /// their errors. If not, each file has to be flushed by itself (rule B28). Once false, it stays false.
     fn is_sync_fs_reliable(&self) -> bool;
 
-    /// Whether [`DiskFile::write_direct`] is known to save work on this file system.
-    fn has_direct_writes(&self) -> bool {
-        false
-    }
-
     /// How much room the file system has.
     ///
     /// # Errors
@@ -136,9 +131,9 @@ pub trait DiskFile: Send + Sync + std::fmt::Debug {
         self.write_at(parts, at)
     }
 
-    /// The end of a range, as far as it is [staged](crate::staging) in memory. A descriptor may not have it.
-    fn staged_end(&self, _at: u64, _length: u64) -> Vec<bytes::Bytes> {
-        Vec::new()
+    /// A range of a file that is only in memory, and has no descriptor.
+    fn in_memory(&self, _at: u64, _length: u64) -> Option<bytes::Bytes> {
+        None
     }
 
     /// True if a range can very likely be read without waiting for the device.

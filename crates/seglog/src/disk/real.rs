@@ -13,15 +13,13 @@ use std::io::IoSlice;
 use std::num::NonZeroU64;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 
 /// Most slices that one vectored write may have on Linux.
 const IOV_MAX: usize = 1024;
 /// Direct I/O needs positions, lengths and buffers that are multiples of the device's block size.
 const DIRECT_ALIGNMENT: usize = 4096;
-/// The magic numbers of ext4 and XFS (statfs(2)). Other file systems emulate direct writes, or copy their data anyway.
-const DIRECT_FILE_SYSTEMS: [i128; 2] = [0xEF53, 0x5846_5342];
 
 /// A data directory of this machine, held open so that changing the working directory does not matter.
 #[derive(Debug)]
@@ -39,6 +37,8 @@ struct RealFile {
     path: Box<str>,
     /// It was opened with `O_DIRECT`.
     is_direct: bool,
+    /// The descriptor for direct writes, from the first one on.
+    direct: OnceLock<Box<Self>>,
 }
 
 impl RealDisk {
@@ -120,7 +120,7 @@ impl Disk for RealDisk {
         if mode != OpenMode::Read && self.is_sync_fs_reliable() && device_of(&file) != self.device {
             self.is_sync_fs_reliable.store(false, Ordering::Release);
         }
-        Ok(Arc::new(RealFile { file, root: self.root.clone(), path: path.into(), is_direct: false }))
+        Ok(Arc::new(RealFile::new(file, &self.root, path)))
     }
 
     fn create_dir(&self, path: &str) -> Result<(), DiskError> {
@@ -196,10 +196,6 @@ impl Disk for RealDisk {
             .map_err(|errno| failed(errno, Operation::SyncFs, ""))
     }
 
-    fn has_direct_writes(&self) -> bool {
-        fs::fstatfs(&self.root).is_ok_and(|stat| DIRECT_FILE_SYSTEMS.contains(&stat.f_type.into()))
-    }
-
     fn is_sync_fs_reliable(&self) -> bool {
         self.is_sync_fs_reliable.load(Ordering::Acquire)
     }
@@ -221,11 +217,15 @@ impl Disk for RealDisk {
         fs::flock(&file, FlockOperation::NonBlockingLockExclusive)
             .and_then(|()| fs::fcntl_lock(&file, FlockOperation::NonBlockingLockExclusive))
             .map_err(|errno| failed(errno, Operation::Lock, path))?;
-        Ok(Arc::new(RealFile { file, root: self.root.clone(), path: path.into(), is_direct: false }))
+        Ok(Arc::new(RealFile::new(file, &self.root, path)))
     }
 }
 
 impl RealFile {
+    fn new(file: OwnedFd, root: &Arc<OwnedFd>, path: &str) -> Self {
+        Self { file, root: Arc::clone(root), path: path.into(), is_direct: false, direct: OnceLock::new() }
+    }
+
     fn failed(&self, errno: Errno, operation: Operation) -> DiskError {
         failed(errno, operation, &self.path)
     }
@@ -234,7 +234,7 @@ impl RealFile {
     fn reopen_direct(&self, access: OFlags) -> Result<Self, Errno> {
         let link = format!("/proc/self/fd/{}", self.file.as_raw_fd());
         let file = fs::open(link, access | OFlags::DIRECT | OFlags::CLOEXEC, Mode::empty())?;
-        Ok(Self { file, root: self.root.clone(), path: self.path.clone(), is_direct: true })
+        Ok(Self { is_direct: true, ..Self::new(file, &self.root, &self.path) })
     }
 
     /// Whole blocks are read in place if the buffer is aligned like the position.
@@ -315,10 +315,12 @@ impl DiskFile for RealFile {
 
     fn write_direct(&self, parts: &mut [IoSlice<'_>], at: u64) -> Result<(), DiskError> {
         let refused = DiskErrorKind::Io(Errno::INVAL.raw_os_error());
-        match self.reopen_direct(OFlags::WRONLY).map(|direct| direct.write_at(&mut parts.to_vec(), at)) {
-            Ok(Err(error)) if error.kind == refused => self.write_at(parts, at),
-            Ok(written) => written,
-            Err(_) => self.write_at(parts, at),
+        let open =
+            || self.reopen_direct(OFlags::WRONLY).ok().map(|new| self.direct.get_or_init(|| new.into()));
+        match self.direct.get().or_else(open).map(|direct| direct.write_at(&mut parts.to_vec(), at)) {
+            Some(Err(error)) if error.kind == refused => self.write_at(parts, at),
+            Some(written) => written,
+            None => self.write_at(parts, at),
         }
     }
 

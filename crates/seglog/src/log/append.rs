@@ -224,9 +224,7 @@ impl Log {
         self.index_gaps(headers)?;
         self.active
             .reserve(position + bytes, |ahead| self.dir.admit(&self.path, ahead, Priority::Records).is_ok());
-        if !self.stage(parts, bytes)?
-            && let Err(error) = self.active.file.write_at(parts, position)
-        {
+        if let Err(error) = self.active.file.write_at(parts, position) {
             return Err(self.give_up(error));
         }
         self.active.size += bytes;
@@ -340,7 +338,6 @@ impl Log {
         if self.active.size == 0 {
             return Ok(());
         }
-        self.end_staging()?;
         self.close_gap_index()?;
         let base = self.end.0;
         let created =
@@ -362,7 +359,6 @@ impl Log {
 impl Log {
     /// Replaces an empty active segment by one that begins at `base`.
     fn move_empty(&mut self, base: i64) -> Result<(), AppendError> {
-        self.end_staging()?;
         let created =
             self.dir.in_partition(&self.path, || Segment::create(&**self.dir.disk(), &self.path, base));
         let next = self.dir.fence_on_error(created)?;

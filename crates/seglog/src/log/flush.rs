@@ -190,7 +190,7 @@ impl Log {
         if self.flush.in_flight.is_some() || !self.is_dirty() {
             return None;
         }
-        self.stream.note_round(std::mem::take(&mut self.flush.new_bytes));
+        self.flush.new_bytes = 0;
         let tail = self.tail();
         let mut files: Vec<_> = self.flush.rolled().cloned().collect();
         let rolled = files.len();
@@ -222,7 +222,6 @@ impl Log {
             generation: self.flush.generation,
             files,
             tail,
-            staged: self.stream.file().cloned(),
             indexes,
             dir: Arc::clone(&self.path),
             dir_is_dirty: dir_dirty,
@@ -235,8 +234,7 @@ impl Log {
     /// What the journal would get of the active segment, if that is all there is to flush. The metadata log is complete in its
     /// own files, which recovery commands copy.
     fn tail(&self) -> Option<Tail> {
-        // A drain of the journal may flush the file system, which would miss staged bytes.
-        if self.has_dirty_side_files() || self.flush.dir_in_doubt || self.stream.file().is_some() {
+        if self.has_dirty_side_files() || self.flush.dir_in_doubt {
             return None;
         }
         let (base, position) = self.flush.durable_to.filter(|(base, _)| *base == self.active.base)?;
@@ -258,7 +256,6 @@ impl Log {
                 self.flushed = self.flushed.max(end);
                 self.flush.rolled.drain(..taken.files);
                 self.flush.durable_to = taken.durable_to;
-                taken.durable_to.into_iter().for_each(|end| self.note_stored(end));
                 self.mark_indexed(&taken);
                 self.release_closed(OPEN_MAX);
                 if outcome.epochs.is_some() {

@@ -45,7 +45,7 @@ impl Log {
         (self.start < self.end).then(|| Inventory {
             dir: Arc::clone(&self.dir),
             path: Arc::clone(&self.path),
-            segments: vec![(self.active.base, self.stored().0)],
+            segments: vec![(self.active.base, self.active.size)],
             active: Arc::clone(&self.active.file),
             gaps: None,
         })

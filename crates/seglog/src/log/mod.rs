@@ -29,7 +29,6 @@ mod repairs;
 mod retention;
 mod scrub;
 mod search;
-mod stream;
 #[cfg(test)]
 mod tests;
 mod tier;
@@ -113,7 +112,6 @@ pub struct Log {
     /// Deletions that have failed, until the next one takes them over.
     failed_deletions: Vec<DeleteJob>,
     flush: FlushState,
-    stream: stream::Stream,
     checkpoint: CheckpointState,
     compact: CompactState,
     untimed: untimed::UntimedIndexes,

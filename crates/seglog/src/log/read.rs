@@ -79,7 +79,6 @@ impl Log {
                 .map_err(|error| ReadError::scan(base, error))?;
             match (found, self.next_base(base)) {
                 (Found::Slice(mut slice, first), next) => {
-                    self.note_read(base, slice.position);
                     if next.is_some_and(|next| next < up_to.0) {
                         slice.end = SliceEnd::Boundary;
                     }

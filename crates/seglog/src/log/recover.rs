@@ -452,7 +452,6 @@ impl<'d> Recovery<'d> {
             incomplete_to: EndOffset::ZERO,
             repairs: super::Repairs::default(),
             unlinked: None,
-            stream: super::stream::Stream::default(),
             is_half_cut: false,
             cut_tail: self.report.truncation,
             epochs: EpochCache::default(),

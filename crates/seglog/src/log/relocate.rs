@@ -52,7 +52,7 @@ impl Log {
     /// The bound for the next step. `None` until a compaction has ended.
     #[must_use]
     pub fn copy_bound(&self) -> Option<CopyBound> {
-        let (active_base, active_size) = (self.active.base, self.stored().0);
+        let (active_base, active_size) = (self.active.base, self.active.size);
         let generation = self.checkpoint.lease().generation();
         (!self.compact.is_running()).then_some(CopyBound { generation, active_base, active_size })
     }

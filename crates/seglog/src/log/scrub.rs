@@ -49,14 +49,14 @@ impl Log {
     /// # Errors
     /// If the segment cannot be opened.
     pub fn scrub_from(&self, offset: EndOffset) -> Result<Option<SegmentScrub>, DiskError> {
-        let (offset, (stored, end)) = (offset.max(self.start), self.stored());
+        let (offset, end) = (offset.max(self.start), self.end);
         if offset >= end || self.compact.is_swapping() {
             return Ok(None);
         }
         let base = self.floor_base(offset.0);
         let file =
             self.dir.disk().open(&path(&self.path, base, FileKind::Log, Stage::Live), OpenMode::Read)?;
-        let size = if base == self.active.base { stored } else { file.length()? };
+        let size = if base == self.active.base { self.active.size } else { file.length()? };
         let gap_check =
             GapCheck::new(GapIndex::open(&**self.dir.disk(), &self.path, base), size, self.next_base(base));
         Ok(Some(SegmentScrub {

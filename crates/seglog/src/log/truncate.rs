@@ -18,7 +18,6 @@ use crate::names::{FileKind, LEADER_EPOCHS, Stage, path};
 use crate::producer::ProducerStates;
 use crate::scan::ScanError;
 use crate::segment::{Index, Segment};
-use crate::staging::Wait;
 use crate::text;
 use base::{EndOffset, LeaderEpoch, Now, hit};
 
@@ -33,7 +32,6 @@ impl Log {
             return Ok(self.end);
         }
         hit!(log_truncated);
-        self.unstage(Wait::ForTheDevice)?;
         if offset.0 <= self.first_base() {
             self.keep_snapshots(offset)?;
             return self.empty_at(offset, None, now);
@@ -105,7 +103,6 @@ impl Log {
 
     fn forget_producers(&mut self) -> Result<(), OpenLogError> {
         hit!(log_started_over);
-        self.unstage(Wait::ForTheDevice)?;
         self.checkpoint.invalidate(EndOffset(-1));
         self.settle_compaction(EndOffset(0))?;
         for snapshot in list_snapshots(&**self.dir.disk(), &self.path)? {

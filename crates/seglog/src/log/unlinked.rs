@@ -50,9 +50,6 @@ impl Log {
         if self.dir.fenced().is_some() || self.compact.is_swapping() || self.is_half_cut {
             return Ok(None);
         }
-        if self.stream.file().is_some() && self.why_missing(&self.active).is_some() {
-            self.end_staging()?;
-        }
         let closed = self.opened.iter().filter_map(|base| self.closed.get(base)?.open());
         let found = std::iter::once(&self.active).chain(closed).find_map(|segment| {
             Some((segment, self.why_missing(segment)?, Arc::clone(&segment.file).held_open().ok()?))

@@ -45,7 +45,7 @@ mod tests {
 
     /// Two rounds, of which the second is journaled.
     fn write(dir: &Arc<LogDir>) {
-        dir.use_journal(JournalPlan { bytes: 32 << 10, stamp: 7 });
+        dir.use_journal(JournalPlan { sizes: seglog::dir::JournalSizes::tiny(32 << 10), stamp: 7 });
         let (name, now) = (PartitionName::new("t", PartitionIndex(0)).unwrap(), Now::default());
         let mut log = Log::create(dir, &name, TopicId(Uuid([5; 16])), LogConfig::default(), now).unwrap();
         let mut batch = BatchBuilder::new(BatchMeta::default());

@@ -13,7 +13,7 @@ const POOL_SIZE: &str = "size=256m";
 /// Enough for a flush of the whole file system.
 const PARTITIONS: usize = 40;
 /// Too large for the journal.
-const RECORD_BYTES: &str = "60000";
+const RECORD_BYTES: &str = "100000";
 const TOPIC: &str = "wide";
 
 pub(super) fn run_all(extent: Extent) -> Result<(), String> {

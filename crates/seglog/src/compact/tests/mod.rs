@@ -56,7 +56,7 @@ fn name() -> PartitionName {
 
 fn open(disk: &MemDisk, now: Now) -> Log {
     let dir = LogDir::open(Arc::new(disk.clone()), "boot").unwrap();
-    dir.use_journal(crate::dir::JournalPlan { bytes: 8 << 10, stamp: 1 });
+    dir.use_journal(crate::dir::JournalPlan { sizes: crate::dir::JournalSizes::tiny(8 << 10), stamp: 1 });
     Log::create(&dir, &name(), TOPIC, config(), now).unwrap()
 }
 

@@ -3,10 +3,12 @@
 //! The file begins with a sealed *stamp*. Blocks follow from [`BLOCKS_AT`] on, one for each round: the stamp, the length and the
 //! checksum of the entries, and the entries. Only blocks with the stamp of the head count, so a new stamp empties the journal. A block
 //! is written once the one before it is durable: only the last one can be torn, and other bytes between two blocks are damage.
+//! Zeros after the last entry pad a block for a direct write. They belong to the block, and do not parse as an entry.
 
 use crate::durable::{seal, unseal};
 use crate::names::PartitionName;
 use base::{TopicId, Uuid};
+use memchr::memmem;
 use wire::record::crc32c;
 
 const MAGIC: [u8; 4] = *b"OTJL";
@@ -31,45 +33,54 @@ pub(super) fn encode_head(stamp: u64) -> Vec<u8> {
     seal(MAGIC, VERSION, &stamp.to_be_bytes())
 }
 
-/// A block that is being put together.
+/// A block that is being put together, in memory of its size or more.
 #[derive(Debug)]
-pub(super) struct Block(Vec<u8>);
+pub(super) struct Block<'a> {
+    bytes: &'a mut [u8],
+    filled: usize,
+}
 
-impl Block {
-    pub(super) fn with_capacity(bytes: usize) -> Self {
-        let mut block = Vec::with_capacity(bytes);
-        block.resize(BLOCK_HEAD_BYTES, 0);
-        Self(block)
+impl<'a> Block<'a> {
+    pub(super) const fn new(bytes: &'a mut [u8]) -> Self {
+        Self { bytes, filled: BLOCK_HEAD_BYTES }
     }
 
-    /// The size of a block with entries for these directories and lengths.
-    pub(super) fn size<'a>(entries: impl Iterator<Item = (&'a str, u32)>) -> usize {
+    /// The size of a block with entries for these directories and lengths, without padding.
+    pub(super) fn size<'d>(entries: impl Iterator<Item = (&'d str, u32)>) -> usize {
         BLOCK_HEAD_BYTES + entries.map(|(dir, length)| entry_bytes(dir, length)).sum::<usize>()
     }
 
     /// Adds an entry, and returns the room for its bytes.
     pub(super) fn push(&mut self, place: Place<'_>, length: u32) -> &mut [u8] {
-        let block = &mut self.0;
-        block.extend_from_slice(&place.topic.0.0);
-        block.extend_from_slice(&place.base.to_be_bytes());
-        block.extend_from_slice(&place.position.to_be_bytes());
-        block.extend_from_slice(&length.to_be_bytes());
-        block.extend_from_slice(
-            &u16::try_from(place.dir.len()).expect("a file's name is short").to_be_bytes(),
-        );
-        block.extend_from_slice(place.dir.as_bytes());
-        let at = block.len();
-        block.resize(at + length as usize, 0);
-        &mut block[at..]
+        let dir_length = u16::try_from(place.dir.len()).expect("a file's name is short");
+        let fields: [&[u8]; 6] = [
+            &place.topic.0.0,
+            &place.base.to_be_bytes(),
+            &place.position.to_be_bytes(),
+            &length.to_be_bytes(),
+            &dir_length.to_be_bytes(),
+            place.dir.as_bytes(),
+        ];
+        for field in fields {
+            self.take(field.len()).copy_from_slice(field);
+        }
+        self.take(length as usize)
     }
 
-    pub(super) fn finish(mut self, stamp: u64) -> Vec<u8> {
-        let (head, entries) = self.0.split_at_mut(BLOCK_HEAD_BYTES);
+    fn take(&mut self, length: usize) -> &mut [u8] {
+        self.filled += length;
+        &mut self.bytes[self.filled - length..self.filled]
+    }
+
+    /// Pads the block to `size`, and zeroes the memory behind it.
+    pub(super) fn finish(self, stamp: u64, size: usize) -> &'a [u8] {
+        self.bytes[self.filled..].fill(0);
+        let (head, entries) = self.bytes[..size].split_at_mut(BLOCK_HEAD_BYTES);
         let length = u32::try_from(entries.len()).expect("a block fits into a journal");
         head[..8].copy_from_slice(&stamp.to_be_bytes());
         head[8..12].copy_from_slice(&length.to_be_bytes());
         head[12..].copy_from_slice(&crc32c(entries).to_be_bytes());
-        self.0
+        self.bytes
     }
 }
 
@@ -97,7 +108,7 @@ impl<'a> Decoded<'a> {
                 rest = after;
             } else {
                 has_skipped = true;
-                rest = &rest[1..];
+                rest = memmem::find(&rest[1..], stamp).map_or(&[], |at| &rest[1 + at..]);
             }
         }
         decoded

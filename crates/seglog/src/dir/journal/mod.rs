@@ -1,12 +1,13 @@
-//! The journal of a directory: it makes small appends to many segments durable with one flush (ADR 0026).
+//! The journal of a directory: it makes appends to many segments durable with one flush (ADR 0026).
 //!
-//! A round copies the new bytes of its segments into one block of a file that is allocated already, and flushes only that. The
+//! A round copies the new bytes of its segments into one block, and flushes only that. The segments are written back later. The
 //! journal is *drained* when it is full or idle: the segments are flushed, and then it gets a new stamp. After a crash, its entries
 //! are written to the segments again before any log is opened. An entry names a position in a file, so the journal is also drained
 //! before a segment that it has entries for is truncated, replaced or renamed.
 //!
 //! No round waits for a drain, or for the creation of the journal. It flushes its segments instead (ADR 0040).
 
+mod file;
 mod format;
 mod overlay;
 mod replay;
@@ -16,34 +17,52 @@ pub(crate) use format::entry_bytes;
 pub(crate) use replay::Journaled;
 pub use saved::JournalFault;
 
-use super::{FlushJob, LogDir, PartitionKey, Priority, SYNC_FS_FILES, Track};
+use super::{FlushJob, LogDir, PartitionKey, SYNC_FS_FILES, Track};
 use crate::disk::{Disk, DiskError, DiskErrorKind, DiskFile, OpenMode};
-use crate::durable::{Replacement, remove_if_there, sync_parent};
+use crate::durable::{remove_if_there, sync_parent};
 use crate::names::{FileKind, JOURNAL, Stage, path};
 use base::{hit, planted};
-use format::{BLOCKS_AT, Block, Place};
+use file::JournalFile;
+use format::{Block, Place};
 use std::collections::BTreeMap;
-use std::io::IoSlice;
 use std::sync::{Arc, MutexGuard, PoisonError, TryLockError, Weak};
 
-/// The size of a node's journals.
-pub const JOURNAL_BYTES: u64 = 4 << 20;
 /// The most new bytes of a segment that are journaled. Writing more of them twice costs more than flushing the segment.
-pub(crate) const TAIL_BYTES_MAX: u32 = 48 << 10;
+pub(crate) const TAIL_BYTES_MAX: u32 = 96 << 10;
 /// A journal is created after one round for each so many of its bytes. A node with a few writes never needs it.
-const BYTES_PER_ROUND: u64 = 256 << 10;
-/// A block should take at most one part in so many of the journal, which is drained when less than that is left.
-const BLOCK_SHARE: u64 = 8;
-/// A journal takes at most one part in so many of its file system.
-const SHARE: u64 = 256;
-/// Zeros are written by the page. Larger writes get larger folios, which make every later flush more expensive.
-const PAGE: [u8; 4096] = [0; 4096];
+const BYTES_PER_ROUND: u64 = 2 << 20;
+/// The segments share so many journaled bytes that are not written back yet, which keeps a drain short.
+const BEHIND_BYTES: u64 = 4 << 20;
+/// A smaller piece of a segment is not worth a write, and a larger one would delay the journal in the device.
+const PIECE_BYTES: (u64, u64) = (64 << 10, 256 << 10);
+
+/// The sizes of a journal, in bytes. Each is a multiple of the next.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct JournalSizes {
+    /// The room for blocks.
+    pub file: u64,
+    /// What a block should have at most. The file grows in such steps, and is drained when less than that is left.
+    pub round: u64,
+    /// A power of two. The position, the length and the memory of a block are aligned to it.
+    pub alignment: u64,
+}
+
+impl JournalSizes {
+    /// Those of a real node.
+    pub const NODE: Self = Self { file: 32 << 20, round: 1 << 20, alignment: 4 << 10 };
+
+    /// Those of a file that the few bytes of a simulation fill.
+    #[must_use]
+    pub const fn tiny(file: u64) -> Self {
+        Self { file, round: file / 8, alignment: 16 }
+    }
+}
 
 /// How a directory's journal is made.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct JournalPlan {
-    /// The room for blocks.
-    pub bytes: u64,
+    /// Its sizes.
+    pub sizes: JournalSizes,
     /// The first stamp. Clients must not know it, or a stale record could pass for a block.
     pub stamp: u64,
 }
@@ -82,19 +101,12 @@ enum Phase {
 }
 
 #[derive(Debug)]
-struct JournalFile {
-    file: Arc<dyn DiskFile>,
-    stamp: u64,
-    /// The position of the next block.
-    position: u64,
-    size: u64,
-}
-
-#[derive(Debug)]
 struct JournaledSegment {
     dir: Arc<str>,
     /// Weak, so that a deleted segment gives its space back.
     file: Weak<dyn DiskFile>,
+    /// The bytes that were journaled since its last writeback began.
+    behind: u64,
 }
 
 impl LogDir {
@@ -166,7 +178,7 @@ impl LogDir {
         if small.len() <= usize::from(!others.is_empty()) || self.prefers_sync_fs(other_files) {
             return Ok(false);
         }
-        match journal.append(track, &small) {
+        match journal.append(self, track, &small) {
             Ok(true) => small.iter_mut().for_each(|job| job.files.clear()),
             Ok(false) => return Ok(false),
             Err(error) if error.is_retriable() => return Ok(false),
@@ -189,6 +201,7 @@ impl LogDir {
     pub(super) fn drain_idle_journal(&self, track: &Track) -> Result<bool, DiskError> {
         let mut journal = self.journal();
         if !std::mem::take(&mut journal.was_used) {
+            journal.file.iter_mut().for_each(JournalFile::release_memory);
             match journal.drain(self, track) {
                 Err(error) if error.is_retriable() => {}
                 drained => drained.inspect_err(|error| self.fence(error))?,
@@ -208,40 +221,48 @@ impl LogDir {
 
 impl Journal {
     /// False if the segments have to be flushed instead.
-    fn append(&mut self, track: &Track, jobs: &[&mut FlushJob]) -> Result<bool, DiskError> {
+    fn append(&mut self, dir: &LogDir, track: &Track, jobs: &[&mut FlushJob]) -> Result<bool, DiskError> {
         let tails = || jobs.iter().filter_map(|job| Some((&**job, job.tail?, job.files.first()?)));
-        let size = Block::size(tails().map(|(job, tail, _)| (&*job.dir, tail.length)));
-        if !self.takes(size as u64) {
+        let size = Block::size(tails().map(|(job, tail, _)| (&*job.dir, tail.length))) as u64;
+        if !self.takes(size) {
             return Ok(false);
         }
+        // Before the write, which may leave a whole block although it fails.
+        let due = Vec::from_iter(tails().filter(|(job, tail, segment)| self.note_entry(job, *tail, segment)));
         let Some(file) = &mut self.file else { return Ok(false) };
-        let mut block = Block::with_capacity(size);
-        for (job, Tail { base, position, length }, segment) in tails() {
-            let bytes = block.push(Place { dir: &job.dir, topic: job.key.topic, base, position }, length);
-            if segment.read_at(bytes, position) != Ok(bytes.len()) {
-                return Ok(false);
-            }
-            // Before the write, which may leave a whole block although it fails.
-            let journaled = JournaledSegment { dir: Arc::clone(&job.dir), file: Arc::downgrade(segment) };
-            self.segments.insert((job.key, base), journaled);
-        }
         self.was_used = true;
-        file.file.write_at(&mut [IoSlice::new(&block.finish(file.stamp))], file.position)?;
-        if !planted!(B21) {
-            track.counted(file.file.sync_data())?;
+        let fill = |block: &mut Block<'_>| {
+            tails().all(|(job, Tail { base, position, length }, segment)| {
+                let bytes = block.push(Place { dir: &job.dir, topic: job.key.topic, base, position }, length);
+                segment.read_at(bytes, position) == Ok(bytes.len())
+            })
+        };
+        if !file.append((dir, track), size, fill)? {
+            return Ok(false);
         }
-        file.position += size as u64;
-        if file.position + file.block_bytes_max() > file.size {
+        if file.room() < file.sizes().round {
             self.note_filled();
         }
+        dir.write_behind(due.into_iter().map(|(.., segment)| Arc::clone(segment)).collect());
         hit!(round_journaled);
         Ok(true)
+    }
+
+    /// True if the segment has enough new bytes for a writeback.
+    fn note_entry(&mut self, job: &FlushJob, tail: Tail, segment: &Arc<dyn DiskFile>) -> bool {
+        let piece = (BEHIND_BYTES / self.segments.len().max(1) as u64).clamp(PIECE_BYTES.0, PIECE_BYTES.1);
+        let key = (job.key, tail.base);
+        let behind = self.segments.get(&key).map_or(0, |known| known.behind) + u64::from(tail.length);
+        let (dir, file) = (Arc::clone(&job.dir), Arc::downgrade(segment));
+        self.segments
+            .insert(key, JournaledSegment { dir, file, behind: if behind < piece { behind } else { 0 } });
+        behind >= piece
     }
 
     /// The bytes that the entries of the next block should have at most.
     fn block_room(&self) -> u64 {
         let file = self.file.as_ref().filter(|_| self.phase != Phase::Flushed);
-        let room = file.map_or(0, |file| file.block_bytes_max().min(file.size - file.position));
+        let room = file.map_or(0, |file| file.sizes().round.min(file.room()));
         room.saturating_sub(Block::size(std::iter::empty()) as u64)
     }
 
@@ -256,10 +277,10 @@ impl Journal {
             return false;
         }
         // A few such rounds would fill it.
-        if bytes > 2 * file.block_bytes_max() {
+        if bytes > 2 * file.sizes().round {
             return false;
         }
-        let fits = file.position + bytes <= file.size;
+        let fits = bytes <= file.room();
         if !fits {
             self.note_filled();
         }
@@ -275,7 +296,7 @@ impl Journal {
 
     fn is_wanted(&self) -> bool {
         self.file.is_none()
-            && self.plan.is_some_and(|plan| self.missed_rounds >= plan.bytes / BYTES_PER_ROUND)
+            && self.plan.is_some_and(|plan| self.missed_rounds >= plan.sizes.file / BYTES_PER_ROUND)
     }
 
     fn create_if_wanted(&mut self, dir: &LogDir, track: &Track) -> Result<(), DiskError> {
@@ -332,42 +353,6 @@ impl Journal {
         }
         self.segments.clear();
         Ok(())
-    }
-}
-
-impl JournalFile {
-    fn create(
-        dir: &LogDir,
-        track: &Track,
-        JournalPlan { bytes, stamp }: JournalPlan,
-    ) -> Result<Self, DiskError> {
-        let disk = &*dir.disk;
-        let bytes = disk.space().map_or(bytes, |space| bytes.min(space.total / SHARE));
-        let size = BLOCKS_AT + bytes.next_multiple_of(PAGE.len() as u64);
-        dir.admit(JOURNAL, size, Priority::Records)?;
-        track.counted(dir.require_journal_support())?;
-        let new = Replacement::write(disk, JOURNAL, &PAGE)?;
-        let file = Arc::clone(new.file());
-        let fill = || {
-            let mut pages = (BLOCKS_AT..size).step_by(PAGE.len());
-            pages.try_for_each(|at| file.write_at(&mut [IoSlice::new(&PAGE)], at))?;
-            file.write_at(&mut [IoSlice::new(&format::encode_head(stamp))], 0)?;
-            file.sync_data()
-        };
-        fill().inspect_err(|_| new.drop_file(disk))?;
-        new.put_in_place(disk)?;
-        track.counted(sync_parent(disk, JOURNAL))?;
-        Ok(Self { file, stamp, position: BLOCKS_AT, size })
-    }
-
-    const fn block_bytes_max(&self) -> u64 {
-        (self.size - BLOCKS_AT) / BLOCK_SHARE
-    }
-
-    fn restart(&mut self) -> Result<(), DiskError> {
-        (self.stamp, self.position) = (self.stamp.wrapping_add(1), BLOCKS_AT);
-        self.file.write_at(&mut [IoSlice::new(&format::encode_head(self.stamp))], 0)?;
-        self.file.sync_data()
     }
 }
 

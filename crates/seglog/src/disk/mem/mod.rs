@@ -242,10 +242,6 @@ impl Disk for MemDisk {
         lost.map_or(Ok(()), Err)
     }
 
-    fn has_direct_writes(&self) -> bool {
-        true
-    }
-
     fn is_sync_fs_reliable(&self) -> bool {
         !self.state().ignores_sync_fs
     }

@@ -139,7 +139,9 @@ fn rounds_drains_replays_and_recovery_flush_each_file_where_syncfs_is_not_enough
             flush_all(&mut logs);
             disk.ignore_sync_fs();
             if matches!(step, "drain" | "replay") {
-                logs[0].dir().use_journal(JournalPlan { bytes: 64 << 10, stamp: 1 });
+                logs[0]
+                    .dir()
+                    .use_journal(JournalPlan { sizes: crate::dir::JournalSizes::tiny(64 << 10), stamp: 1 });
             }
             append_to_all(&mut logs);
             if step != "recovery" {

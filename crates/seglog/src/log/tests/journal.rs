@@ -1,22 +1,27 @@
 //! Small appends that are durable only in the journal.
 
 use super::*;
-use crate::dir::{FlushKind, JournalFault, JournalPlan, OpenDirError};
-use crate::disk::{Fault, Operation};
+use crate::dir::{FlushKind, FlushThreads, JournalFault, JournalPlan, JournalSizes, OpenDirError};
+use crate::disk::{Fault, Operation, RealDisk};
 use crate::durable::{read_small, unseal, write_small};
 use crate::stopped::StoppedDir;
 use crate::text::DirIdentity;
 use base::Rng;
 use base::plant::{Bug, arm, assert_caught};
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 const SEGMENT: &str = "t-0/00000000000000000000.log";
 
 /// Partitions with one batch in their segments, in a directory that uses a journal from now on.
 fn logs(disk: &MemDisk, count: i32) -> Vec<Log> {
-    let dir = LogDir::open(Arc::new(disk.clone()), "boot").unwrap();
+    logs_on(Arc::new(disk.clone()), count, JournalSizes::tiny(32 << 10))
+}
+
+fn logs_on(disk: Arc<dyn Disk>, count: i32, sizes: JournalSizes) -> Vec<Log> {
+    let dir = LogDir::open(disk, "boot").unwrap();
     dir.write_identity(&DirIdentity { cluster_id: "c".into(), node_id: 1, directory_id: Uuid([1; 16]) })
         .unwrap();
-    dir.use_journal(JournalPlan { bytes: 32 << 10, stamp: 7 });
+    dir.use_journal(JournalPlan { sizes, stamp: 7 });
     let create = |index| Log::create(&dir, &partition(index), TOPIC, LogConfig::default(), at(0)).unwrap();
     let mut logs: Vec<Log> = (0..count).map(create).collect();
     round(&mut logs, &plain(1));
@@ -81,7 +86,7 @@ fn nothing_is_lost_when_the_journal_is_reused_or_large_appends_pass_it_by() {
     let (mut logs, mut rng) = (logs(&disk, 3), Rng::new(base::seed(1)));
     let _ = base::marks::take();
     for end in 2..200 {
-        let bytes = if end % 17 == 0 { 60_000 } else { 200 };
+        let bytes = if end % 17 == 0 { 120_000 } else { 200 };
         round(&mut logs, &batch(BatchMeta::default(), 1, bytes, 1_000_000, b'x'));
         assert_eq!(ends(&disk.crash_clone(&mut rng, 50), 3), [end; 3]);
     }
@@ -299,7 +304,7 @@ fn saved(disk: &MemDisk) -> Vec<JournalFault> {
 }
 
 /// The block of a round with one `plain(1)`.
-const BLOCK_BYTES: u64 = 145;
+const BLOCK_BYTES: u64 = 160;
 
 #[test]
 fn a_damaged_block_costs_only_its_own_records_and_is_never_silent() {
@@ -362,7 +367,7 @@ fn the_entries_of_a_partition_follow_it_to_another_directory_or_are_saved() {
 fn a_stopped_directory_is_read_with_its_journal_and_changed_only_by_a_replay() {
     let disk = MemDisk::new();
     let (mut logs, mut rng) = (logs(&disk, 1), Rng::new(base::seed(3)));
-    for bytes in [100, 100, 60_000, 700, 700] {
+    for bytes in [100, 100, 120_000, 700, 700] {
         round(&mut logs, &batch(BatchMeta::default(), 1, bytes, 1_000_000, b'x'));
     }
     assert_eq!(logs[0].dir().tidy(&Track::default()), Ok(false));
@@ -380,11 +385,71 @@ fn a_stopped_directory_is_read_with_its_journal_and_changed_only_by_a_replay() {
     }
 }
 
+#[test]
+fn the_padding_of_a_block_counts_as_its_entries() {
+    let disk = MemDisk::new();
+    round(&mut logs(&disk, 1), &plain(1));
+    let journal = read_small(&disk, "journal").unwrap().unwrap();
+    assert_eq!(hex::encode(&journal[4096..][..16]), "000000000000000700000090e297e643");
+    assert_eq!(journal[4096 + 145..], [0; 4096 - 145]);
+}
+
+/// Runs the work at once.
+#[derive(Debug, Default)]
+struct CountedThreads(AtomicUsize);
+
+impl FlushThreads for CountedThreads {
+    fn offer(&self, work: Box<dyn FnOnce() + Send>) {
+        self.0.fetch_add(1, Ordering::Relaxed);
+        work();
+    }
+}
+
+#[test]
+fn the_window_of_a_java_producer_is_one_flush_and_is_written_back_in_pieces() {
+    let (disk, threads) = (MemDisk::new(), Arc::new(CountedThreads::default()));
+    let mut logs = logs_on(Arc::new(disk.clone()), 6, JournalSizes::NODE);
+    (0..17).for_each(|_| round(&mut logs, &plain(1)));
+    assert_eq!(disk.length("journal"), Ok(4096 + (1 << 20)), "it grows as it is used");
+    logs[0].dir().use_threads(threads.clone());
+    let window = batch(BatchMeta::default(), 1, 5 * (16 << 10), 1_000_000, b'x');
+    assert_eq!(flushes(&disk, || (0..8).for_each(|_| round(&mut logs, &window))), 8);
+    assert_eq!(threads.0.load(Ordering::Relaxed), 2);
+    assert_eq!(ends(&power_failure(&disk), 6), [26; 6]);
+}
+
+#[test]
+fn a_small_file_system_gets_a_small_journal() {
+    let disk = MemDisk::new();
+    disk.set_capacity(Some(32 << 20));
+    let mut logs = logs_on(Arc::new(disk.clone()), 2, JournalSizes::NODE);
+    (0..100).for_each(|_| round(&mut logs, &plain(1)));
+    assert_eq!(disk.length("journal"), Ok(4096 + (128 << 10)));
+    assert_eq!(ends(&power_failure(&disk), 2), [101; 2]);
+}
+
+#[test]
+fn a_real_journal_restores_what_its_segment_has_lost() {
+    let root = tempfile::tempdir().unwrap();
+    let disk = || Arc::new(RealDisk::open_root(root.path()).unwrap());
+    let mut logs = logs_on(disk(), 1, JournalSizes::NODE);
+    (0..17).for_each(|_| round(&mut logs, &plain(1)));
+    let flushed = disk().length(SEGMENT).unwrap();
+    for fill in 0..30 {
+        round(&mut logs, &batch(BatchMeta::default(), 1, 70_000 + usize::from(fill) * 311, 1_000_000, fill));
+    }
+    drop(logs);
+    let written = read_small(&*disk(), SEGMENT).unwrap();
+    disk().open(SEGMENT, OpenMode::Write).unwrap().truncate(flushed).unwrap();
+    drop(LogDir::open(disk(), "next boot").unwrap());
+    assert!(read_small(&*disk(), SEGMENT).unwrap() == written);
+}
+
 /// A journal as `ottla.version` 8 writes it.
 #[test]
 fn the_format_of_the_journal_is_pinned() {
-    let disk = MemDisk::new();
-    round(&mut logs(&disk, 1), &plain(1));
+    let (disk, unpadded) = (MemDisk::new(), JournalSizes { alignment: 1, ..JournalSizes::tiny(32 << 10) });
+    round(&mut logs_on(Arc::new(disk.clone()), 1, unpadded), &plain(1));
     let journal = read_small(&disk, "journal").unwrap().unwrap();
     assert_eq!(hex::encode(&journal[..20]), "4f544a4c0000000158e2d6610000000000000007");
     assert_eq!(

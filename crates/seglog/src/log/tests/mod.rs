@@ -3,7 +3,6 @@ mod basics;
 mod damage;
 mod failed_flush;
 mod golden;
-mod hung_write;
 mod journal;
 mod model;
 mod open_files;
@@ -12,7 +11,6 @@ mod recovery;
 mod retention;
 mod scrub;
 mod settle;
-mod staging;
 mod transactions;
 mod untimed;
 

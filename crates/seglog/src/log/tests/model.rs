@@ -82,7 +82,7 @@ impl Drop for Rig {
 
 fn use_journal_if_odd(seed: u64, dir: &LogDir) {
     if seed % 2 == 1 {
-        dir.use_journal(JournalPlan { bytes: 4 << 10, stamp: seed });
+        dir.use_journal(JournalPlan { sizes: crate::dir::JournalSizes::tiny(4 << 10), stamp: seed });
     }
 }
 

@@ -7,9 +7,6 @@ use wire::add_offsets_to_txn::AddOffsetsToTxnRequest;
 use wire::add_partitions_to_txn::AddPartitionsToTxnRequest;
 use wire::end_txn::EndTxnRequest;
 use wire::find_coordinator::FindCoordinatorRequest;
-use wire::incremental_alter_configs::{
-    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
-};
 use wire::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 use wire::txn_offset_commit::TxnOffsetCommitRequest;
 
@@ -130,55 +127,4 @@ fn without_its_rule_a_transaction_would_end_before_its_records() {
         base::plant::Bug::I23,
         only_the_commuting_requests_of_a_transaction_begin_beside_each_other,
     );
-}
-
-/// A node whose partition stages its appends, and no flush ends.
-fn with_staged_append() -> (TestNode, Sent) {
-    let mut node = TestNode::new();
-    node.create("wide", 1);
-    for _ in 0..10 {
-        send(&mut node, 0, 500);
-    }
-    let length = |node: &TestNode| node.disk.length("wide-0/00000000000000000000.log");
-    let flushed = length(&node);
-    node.hold = Hold::Flushes;
-    let staged = send(&mut node, 0, 500);
-    assert_eq!((length(&node), is_acknowledged(&mut node, staged)), (flushed, false));
-    (node, staged)
-}
-
-fn next_offset_after_a_restart(mut node: TestNode) -> i64 {
-    node.restart(Hold::Nothing);
-    let sent = send(&mut node, 0, 10);
-    node.reply::<ProduceRequest>(sent).unwrap().responses[0].partition_responses[0].base_offset
-}
-
-#[test]
-fn a_response_without_a_flush_waits_until_the_staged_bytes_are_in_the_kernel() {
-    let (mut node, _) = with_staged_append();
-    let mut request = ProduceRequest { acks: 1, ..producing(batch(-1, 0, 500, &[node.now.wall.0]).finish()) };
-    request.topic_data[0].name = "wide".into();
-    let sent = node.send(9, &request);
-    assert!(is_acknowledged(&mut node, sent));
-    assert_eq!(next_offset_after_a_restart(node), 12);
-}
-
-#[test]
-fn without_its_rule_a_killed_process_would_lose_acknowledged_records() {
-    base::plant::assert_caught(
-        base::plant::Bug::B38,
-        a_response_without_a_flush_waits_until_the_staged_bytes_are_in_the_kernel,
-    );
-}
-
-#[test]
-fn a_change_to_replicated_puts_the_staged_bytes_in_the_kernel() {
-    let (mut node, staged) = with_staged_append();
-    node.hold = Hold::Nothing;
-    let value = Some("replicated".into());
-    let configs = vec![AlterableConfig { name: "ottla.durability".into(), value, ..Default::default() }];
-    let resources = vec![AlterConfigsResource { resource_type: 4, configs, ..Default::default() }];
-    node.latest(&IncrementalAlterConfigsRequest { resources, ..Default::default() });
-    assert!(is_acknowledged(&mut node, staged));
-    assert_eq!(next_offset_after_a_restart(node), 11);
 }
