@@ -84,7 +84,7 @@ const PLANTED: [(Bug, u64); 8] = [
     (Bug::F5, 1),
     (Bug::F6, 3),
     (Bug::F7, 4),
-    (Bug::F8, 3),
+    (Bug::F8, 4),
     (Bug::F9, 1),
 ];
 /// How many seeds are tried.
