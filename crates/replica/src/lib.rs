@@ -354,7 +354,7 @@ impl Replica {
         inner
             .check_isr(acks)
             .and(settled)
-            // The log refuses an unknown producer for good if the check is strict.
+            // With transactions version 2, the log itself rejects an unknown producer's non-zero sequence.
             .and_then(|()| inner.unwritten.check_first(&header, is_known || is_strict))
             .inspect_err(|error| inner.unwritten.note(&header, Some(error), now.mono))?;
         inner.check_is_no_copy()?;

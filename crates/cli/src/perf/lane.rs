@@ -13,12 +13,12 @@ use std::net::TcpStream;
 use std::time::{Duration, Instant};
 use wire::produce::{ProduceRequest, ProduceResponse};
 
-/// One connection with what it sends.
+/// A connection and the requests that it sends in rotation.
 pub(super) struct Lane {
     pub(super) stream: TcpStream,
     pub(super) frames: Vec<Frame>,
     pub(super) version: i16,
-    /// Between intended times; `None` for a closed loop.
+    /// The interval between scheduled sends, or `None` for a closed loop.
     pub(super) interval: Option<Duration>,
     pub(super) in_flight_max: usize,
     pub(super) answered: bool,
@@ -47,7 +47,8 @@ pub(super) fn drive(run: &Run, lanes: Vec<Lane>) -> Done<Vec<Tally>> {
 }
 
 impl Lane {
-    /// Sends and reads answers until the run is over; `stamp` is told each frame's intended time before it goes.
+    /// Sends requests and reads their responses until the run ends. Before each request is sent, `stamp` is called with it and
+    /// its scheduled send time.
     pub(super) fn drive(mut self, run: &Run, mut stamp: impl FnMut(&mut Frame, Instant)) -> Done<Tally> {
         sleep_exactly();
         let (mut tally, mut reader) = (Tally::new()?, BufReader::new(&self.stream));

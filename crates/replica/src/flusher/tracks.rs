@@ -16,7 +16,7 @@ pub(super) const KINDS: [Option<FlushKind>; 7] = {
 pub(super) const JOURNAL: usize = 0;
 pub(super) const UPKEEP: usize = FLUSH_TRACKS - 1;
 
-/// From this latency of the device on, a flush is worth more than it costs if it spares the wait for another.
+/// From this flush latency on, a small append may flush its own segment instead of waiting for the journal's current round.
 const SLOW_FLUSH: Span = Span::from_millis(1);
 /// With more partitions in a round of the journal, a flush for each would overload the device.
 const LIGHT_ROUND_MAX: usize = 4;

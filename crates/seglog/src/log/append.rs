@@ -330,7 +330,7 @@ impl Log {
         }
     }
 
-    /// Closes the active segment and begins a new one at the end of the log. It waits only for a running direct write.
+    /// Closes the active segment and begins a new one at the end of the log.
     ///
     /// # Errors
     /// [`AppendError::Unavailable`] or `Fenced`; the active segment is then as before.

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 /// A journal takes at most one part in so many of its file system.
 const SHARE: u64 = 256;
-/// Such a smaller one still has room for so many large blocks.
+/// A journal that this limit shrinks gets smaller rounds, so that about this many still fit.
 const ROUNDS_MIN: u64 = 8;
 
 #[derive(Debug)]
@@ -22,7 +22,7 @@ pub(super) struct JournalFile {
     sizes: JournalSizes,
     /// The position of the next block.
     position: u64,
-    /// A write before this position changes no metadata, so its flush is faster.
+    /// The length of the file. A write within it changes no metadata, so its flush is faster.
     length: u64,
     /// The memory for a block, with slack for its alignment.
     memory: Vec<u8>,
@@ -58,7 +58,8 @@ impl JournalFile {
         (BLOCKS_AT + self.sizes.file).saturating_sub(self.position)
     }
 
-    /// Makes a block of `size` bytes durable, whose entries `fill` adds. False if that does. Waits for the device.
+    /// Writes and flushes a block of `size` bytes, whose entries `fill` adds. If `fill` returns false, nothing is written and the
+    /// result is false. Waits for the device.
     pub(super) fn append(
         &mut self,
         (dir, track): (&LogDir, &Track),

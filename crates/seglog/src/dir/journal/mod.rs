@@ -31,9 +31,9 @@ use std::sync::{Arc, MutexGuard, PoisonError, TryLockError, Weak};
 pub(crate) const TAIL_BYTES_MAX: u32 = 96 << 10;
 /// A journal is created after one round for each so many of its bytes. A node with a few writes never needs it.
 const BYTES_PER_ROUND: u64 = 2 << 20;
-/// The segments share so many journaled bytes that are not written back yet, which keeps a drain short.
+/// The target for the dirty bytes of all journaled segments together, which keeps a drain short.
 const BEHIND_BYTES: u64 = 4 << 20;
-/// A smaller piece of a segment is not worth a write, and a larger one would delay the journal in the device.
+/// The range of a segment's writeback threshold. Smaller writes waste IOPS, and larger ones delay the journal's flushes.
 const PIECE_BYTES: (u64, u64) = (64 << 10, 256 << 10);
 
 /// The sizes of a journal, in bytes. Each is a multiple of the next.
@@ -48,10 +48,10 @@ pub struct JournalSizes {
 }
 
 impl JournalSizes {
-    /// Those of a real node.
+    /// The sizes on a real node.
     pub const NODE: Self = Self { file: 32 << 20, round: 1 << 20, alignment: 4 << 10 };
 
-    /// Those of a file that the few bytes of a simulation fill.
+    /// Sizes for tests and simulations, which have to fill the journal with little data.
     #[must_use]
     pub const fn tiny(file: u64) -> Self {
         Self { file, round: file / 8, alignment: 16 }
