@@ -7,7 +7,7 @@
 mod walk;
 
 use crate::ProduceError;
-use base::{Now, hit, planted};
+use base::{Now, Timestamp, hit, planted};
 use bytes::Bytes;
 use cluster::config::{Compression as Wanted, TimestampType, TopicConfig};
 use codec::{Codec, CodecError, RATIO_MAX, Workspace};
@@ -15,9 +15,8 @@ use std::borrow::Cow;
 use walk::{Outline, WalkError, walk};
 use wire::ErrorCode;
 use wire::record::{
-    Batch, BatchBuilder, BatchError, BatchHeader, BatchMeta, CRC_START, CheckedBatches, Compression,
-    HEADER_BYTES, HEADERS_MAX, NO_TIMESTAMP, RecordError, RecordFields, Records, TimestampType as Stamp,
-    crc32c_after_prefix_change,
+    Batch, BatchBuilder, BatchError, BatchHeader, BatchMeta, CheckedBatches, Compression, HEADERS_MAX,
+    NO_TIMESTAMP, RecordError, RecordFields, Records, TimestampType as Stamp, stamp_max_timestamp,
 };
 
 /// The most records that a response names.
@@ -227,9 +226,8 @@ fn held_bytes_max(batch: &Batch<'_>, config: &TopicConfig) -> u64 {
 
 /// The batch with another max timestamp, on which the time index and retention rely.
 fn with_max_timestamp(batch: &Batch<'_>, max_timestamp: i64) -> Bytes {
-    let mut header = BatchHeader { max_timestamp, ..*batch.header() };
-    let (old, new) = (&batch.bytes()[CRC_START..HEADER_BYTES], &header.encode()[CRC_START..]);
-    header.crc = crc32c_after_prefix_change(header.crc, old, new, batch.payload().len() as u64);
+    let mut header = *batch.header();
+    stamp_max_timestamp(&mut header, batch.payload(), Timestamp(max_timestamp));
     [&header.encode()[..], batch.payload()].concat().into()
 }
 

@@ -7,7 +7,7 @@ use client::{Acks, Codec};
 use wire::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use wire::record::{
     BatchBuilder, BatchMeta, CRC_START, Compression, HEADER_BYTES, NO_PRODUCER_EPOCH, NO_PRODUCER_ID,
-    NO_SEQUENCE, RecordFields, crc32c, crc32c_after_prefix_change,
+    NO_SEQUENCE, RecordFields, crc32c,
 };
 use wire::{Records, encode_request};
 
@@ -15,7 +15,7 @@ use wire::{Records, encode_request};
 const CORRELATION: std::ops::Range<usize> = 8..12;
 /// Where CRC and sequence stand in a batch.
 const CRC: std::ops::Range<usize> = 17..21;
-const SEQUENCE: std::ops::Range<usize> = 53..57;
+const SEQUENCE: usize = 53;
 
 /// The vocabulary of the values.
 const WORDS: usize = 64;
@@ -94,7 +94,7 @@ impl Frame {
         self.bytes[CORRELATION].copy_from_slice(&correlation.to_be_bytes());
         if self.idempotent {
             for batch in &self.batches {
-                patch_sequence(&mut self.bytes[batch.clone()], self.sequence);
+                overwrite(&mut self.bytes[batch.clone()], SEQUENCE, &self.sequence.to_be_bytes());
             }
             self.sequence = self.sequence.wrapping_add(self.records) & i32::MAX;
         }
@@ -104,10 +104,7 @@ impl Frame {
     pub(super) fn patch_stamp(&mut self, stamp: u64, value_bytes: usize) {
         let batch = &mut self.bytes[self.batches[0].clone()];
         // The value is followed by the count of headers, one byte.
-        let value = batch.len() - 1 - value_bytes;
-        batch[value..value + 8].copy_from_slice(&stamp.to_be_bytes());
-        let crc = crc32c(&batch[CRC_START..]);
-        batch[CRC].copy_from_slice(&crc.to_be_bytes());
+        overwrite(batch, batch.len() - 1 - value_bytes, &stamp.to_be_bytes());
     }
 
     #[cfg(test)]
@@ -116,16 +113,10 @@ impl Frame {
     }
 }
 
-/// The checksum follows from the change alone; the payload is not read.
-fn patch_sequence(batch: &mut [u8], sequence: i32) {
-    let suffix = (batch.len() - SEQUENCE.end) as u64;
-    let mut old = [0; SEQUENCE.end - CRC_START];
-    old.copy_from_slice(&batch[CRC_START..SEQUENCE.end]);
-    batch[SEQUENCE].copy_from_slice(&sequence.to_be_bytes());
-    let mut crc = [0; 4];
-    crc.copy_from_slice(&batch[CRC]);
-    let new = &batch[CRC_START..SEQUENCE.end];
-    let crc = crc32c_after_prefix_change(u32::from_be_bytes(crc), &old, new, suffix);
+/// Overwrites bytes of a batch, and computes its CRC again.
+fn overwrite(batch: &mut [u8], position: usize, bytes: &[u8]) {
+    batch[position..][..bytes.len()].copy_from_slice(bytes);
+    let crc = crc32c(&batch[CRC_START..]);
     batch[CRC].copy_from_slice(&crc.to_be_bytes());
 }
 

@@ -63,7 +63,7 @@ impl Lane {
             let pause = due.map_or(Duration::ZERO, |due| due.saturating_duration_since(now()));
             // Responses go first, so that the broker never waits for them to be read.
             if is_full || !reader.buffer().is_empty() || is_readable(&self.stream, pause)? {
-                let response = match read_frame(&mut reader, Vec::new()) {
+                let response = match read_frame(&mut reader) {
                     Ok(frame) => decode::<ProduceRequest>(frame, self.version)?.1,
                     Err(error) => {
                         tally.complain(format!("no response: {error}"));
@@ -143,7 +143,7 @@ mod tests {
         let (stream, _) = listener.accept().unwrap();
         let mut reader = BufReader::new(stream.try_clone().unwrap());
         let mut count = 0;
-        while read_frame(&mut reader, Vec::new()).is_ok() {
+        while read_frame(&mut reader).is_ok() {
             count += 1;
             if count == stall_at {
                 sleep_until(now() + STALL);

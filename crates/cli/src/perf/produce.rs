@@ -28,7 +28,7 @@ pub(crate) struct Produce {
     /// Records per batch.
     #[arg(long, default_value_t = 128)]
     batch_records: usize,
-    /// Batches per request, each for another partition. A busy Java producer has one for every partition.
+    /// The most batches per request, each for another partition. A busy Java producer has one for every partition.
     #[arg(long, default_value_t = 1)]
     request_batches: usize,
     /// Bytes of a record's value.

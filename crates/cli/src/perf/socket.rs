@@ -57,7 +57,7 @@ impl Socket {
         let encoded = encode_request(self.correlation, Some(&CLIENT_ID), version, request);
         let encoded = encoded.map_err(|error| Failure::failed(error.to_string()))?;
         self.stream.write_all(&encoded.bytes)?;
-        let frame = read_frame(&mut self.stream, Vec::new())?;
+        let frame = read_frame(&mut self.stream)?;
         decode::<R>(frame, version).map(|(_, response)| response)
     }
 
@@ -107,16 +107,18 @@ pub(super) fn decode<R: Request>(frame: Bytes, version: i16) -> Done<(i32, R::Re
     Ok((correlation, response.map_err(|error| Failure::failed(error.to_string()))?))
 }
 
-/// The next frame, into the memory of `buffer`.
-pub(super) fn read_frame(stream: &mut impl Read, mut buffer: Vec<u8>) -> io::Result<Bytes> {
+/// The next frame.
+pub(super) fn read_frame(stream: &mut impl Read) -> io::Result<Bytes> {
     let mut size = [0; 4];
     stream.read_exact(&mut size)?;
     let size = usize::try_from(i32::from_be_bytes(size)).unwrap_or(usize::MAX);
     if size > ANSWER_BYTES_MAX {
         return Err(io::Error::new(io::ErrorKind::InvalidData, "the response is too large"));
     }
-    // Only what has never been used is cleared; a buffer that comes back costs nothing.
-    buffer.resize(size, 0);
-    stream.read_exact(&mut buffer)?;
-    Ok(buffer.into())
+    // Unlike `read_exact`, this needs no zeroed memory.
+    let mut frame = Vec::with_capacity(size);
+    if stream.take(size as u64).read_to_end(&mut frame)? < size {
+        return Err(io::ErrorKind::UnexpectedEof.into());
+    }
+    Ok(frame.into())
 }

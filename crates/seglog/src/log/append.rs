@@ -67,7 +67,7 @@ impl Log {
         if let Some(duplicate) = self.check_producers(batches, &headers, origin)? {
             return Ok(duplicate);
         }
-        self.give_offsets(&mut headers, epoch, now);
+        self.give_offsets(batches, &mut headers, epoch, now);
         let base = LastOffset(self.end.0);
         let bytes = self.write_with_headers(batches, &headers, now)?;
         let stamped = self.config.timestamp_type == TimestampType::LogAppendTime;
@@ -191,14 +191,20 @@ impl Log {
         }
     }
 
-    fn give_offsets(&self, headers: &mut [BatchHeader], epoch: LeaderEpoch, now: Now) {
+    fn give_offsets(
+        &self,
+        batches: &CheckedBatches<'_>,
+        headers: &mut [BatchHeader],
+        epoch: LeaderEpoch,
+        now: Now,
+    ) {
         let stamp = self.config.timestamp_type == TimestampType::LogAppendTime;
         let mut next = self.end.0;
-        for header in headers {
+        for (header, batch) in headers.iter_mut().zip(batches.iter()) {
             header.base_offset = next;
             header.partition_leader_epoch = epoch.0;
             if stamp && !header.attributes.is_control() {
-                stamp_log_append_time(header, now.wall);
+                stamp_log_append_time(header, batch.payload(), now.wall);
             }
             next = header.end_offset().0;
         }

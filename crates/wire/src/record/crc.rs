@@ -41,16 +41,8 @@ impl Default for Crc32c {
     }
 }
 
-/// The CRC of a message whose beginning changed from `old` to `new`, which are of equal length, and whose
-/// remaining `suffix_bytes` are as before. A CRC is linear, so the rest need not be read again.
-#[must_use]
-pub fn crc32c_after_prefix_change(crc: u32, old: &[u8], new: &[u8], suffix_bytes: u64) -> u32 {
-    debug_assert_eq!(old.len(), new.len(), "a prefix is replaced by one of the same length");
-    let difference = crc32c(old) ^ crc32c(new);
-    crc32c_combine(difference, crc, suffix_bytes)
-}
-
-/// The CRC of two messages one after the other, from their CRCs and the length of the second.
+/// The CRC of two messages one after the other, from their CRCs and the length of the second. It takes as long as the
+/// CRC of several hundred KiB.
 #[must_use]
 pub fn crc32c_combine(first: u32, second: u32, second_bytes: u64) -> u32 {
     second ^ low_32(crc_fast::checksum_combine(CrcAlgorithm::Crc32Iscsi, u64::from(first), 0, second_bytes))

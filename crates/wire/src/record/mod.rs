@@ -26,13 +26,13 @@ pub use attributes::{Attributes, Compression, TimestampType};
 pub use build::{BatchBuilder, BatchMeta, RecordFields};
 pub use check::{Batches, CheckedBatches, CheckedIter, parse_batches};
 pub use control::{EndTxn, EndTxnMarker, forget_producers};
-pub use crc::{Crc32c, crc32c, crc32c_after_prefix_change, crc32c_combine};
+pub use crc::{Crc32c, crc32c, crc32c_combine};
 pub use error::{BatchError, RecordError};
 pub use fetch_check::FetchCheck;
 pub use header::{Batch, BatchHeader};
 pub use murmur2::murmur2;
 pub use offsets::SoundOffsets;
-pub use stamp::stamp_log_append_time;
+pub use stamp::{stamp_log_append_time, stamp_max_timestamp};
 pub use walk::{HEADERS_MAX, Headers, Record, RecordHeader, Records};
 
 /// Bytes of a v2 batch before its records.

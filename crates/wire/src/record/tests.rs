@@ -274,11 +274,11 @@ fn sequences_wrap_to_zero() {
 }
 
 #[test]
-fn append_time_patches_the_crc_instead_of_reading_the_payload() {
+fn a_batch_stamped_with_the_append_time_has_a_valid_crc() {
     for records in [1, 40, 400] {
         let mut bytes = sample(BatchMeta::default(), records);
         let mut header = BatchHeader::decode(&bytes).unwrap();
-        stamp_log_append_time(&mut header, Timestamp(1_700_000_000_123));
+        stamp_log_append_time(&mut header, &bytes[HEADER_BYTES..], Timestamp(1_700_000_000_123));
         bytes[..HEADER_BYTES].copy_from_slice(&header.encode());
         let batch = Batch::parse(&bytes).unwrap();
         batch.check_crc().unwrap();
