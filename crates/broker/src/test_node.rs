@@ -40,7 +40,7 @@ pub(crate) struct TestNode {
     pub(crate) now: Now,
     queue: VecDeque<(Owner, Input)>,
     pub(crate) hold: Hold,
-    held: Vec<(Owner, Job)>,
+    pub(crate) held: Vec<(Owner, Job)>,
     pub(crate) replies: BTreeMap<ConnId, VecDeque<Bytes>>,
     pub(crate) closed: Vec<ConnId>,
     pub(crate) log: Vec<String>,

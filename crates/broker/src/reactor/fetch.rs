@@ -21,6 +21,8 @@ use wire::fetch::FetchRequest;
 
 /// A job checks the records of a larger response, so that the reactor's other connections do not wait.
 const REACTOR_CHECK_BYTES_MAX: u64 = 2 << 20;
+/// So many jobs share that check if the records are cached, because the consumer waits for it.
+const CHECK_JOBS: usize = 2;
 
 /// A fetch that waits until there are enough bytes.
 #[derive(Debug)]
@@ -84,7 +86,8 @@ struct Prefetching {
     waiting: DelayedFetch,
     /// The result to send; `None` if the partitions have to be read again.
     found: Option<FetchResult>,
-    number: u64,
+    /// By their numbers, with the results of those that have ended.
+    jobs: BTreeMap<u64, Option<Vec<Result<u64, ReadError>>>>,
 }
 
 /// All readers and fetches of a reactor.
@@ -298,7 +301,7 @@ impl Reactor {
         let found = read_partitions(&self.view, reader, &waiting, (now, is_held), fx);
         if !found.look_ups.is_empty() {
             let job = Prefetch { look_ups: found.look_ups, ..self.new_prefetch(&waiting) };
-            return self.prefetch(waiting, None, job, fx);
+            return self.prefetch(waiting, None, vec![job], fx);
         }
         let enough = found.available >= waiting.bytes_min || found.urgent;
         // There is no reason to wait without partitions or without time.
@@ -378,19 +381,25 @@ impl Reactor {
     fn send_fetch(&mut self, now: Now, waiting: DelayedFetch, mut found: FetchResult, fx: &mut Effects) {
         let is_cached = |slice: &ReadSlice| slice.file.is_cached(slice.position, slice.length);
         let unchecked_bytes: u64 = found.unchecked().map(|slice| slice.length).sum();
-        if unchecked_bytes <= REACTOR_CHECK_BYTES_MAX && found.slices().all(is_cached) {
+        let are_all_cached = found.slices().all(is_cached);
+        if are_all_cached && unchecked_bytes <= REACTOR_CHECK_BYTES_MAX {
             let checked = found.unchecked().map(ReadSlice::checked_length).collect();
             found.keep_checked(checked, &waiting, now, fx);
             return self.answer_fetch(now, &waiting, found, fx);
         }
         hit!(fetch_prefetched);
-        let cold = found.slices().filter(|slice| slice.unchecked.is_none() && !is_cached(slice));
-        let job = Prefetch {
-            ranges: cold.map(|slice| (slice.file.clone(), slice.position, slice.length)).collect(),
-            unchecked: found.unchecked().cloned().collect(),
-            ..self.new_prefetch(&waiting)
+        let unchecked = Vec::from_iter(found.unchecked().cloned());
+        let jobs = if are_all_cached {
+            let shares = unchecked.chunks(unchecked.len().div_ceil(CHECK_JOBS));
+            shares
+                .map(|share| Prefetch { unchecked: share.to_vec(), ..self.new_prefetch(&waiting) })
+                .collect()
+        } else {
+            let cold = found.slices().filter(|slice| slice.unchecked.is_none() && !is_cached(slice));
+            let ranges = cold.map(|slice| (slice.file.clone(), slice.position, slice.length)).collect();
+            vec![Prefetch { ranges, unchecked, ..self.new_prefetch(&waiting) }]
         };
-        self.prefetch(waiting, Some(found), job, fx);
+        self.prefetch(waiting, Some(found), jobs, fx);
     }
 
     /// A job for a fetch that has nothing to read yet.
@@ -399,19 +408,20 @@ impl Reactor {
         Prefetch { reader, number, ranges: Vec::new(), unchecked: Vec::new(), look_ups: Vec::new() }
     }
 
-    /// Starts a job that reads bytes into the page cache.
+    /// Starts the jobs that read bytes into the page cache.
     fn prefetch(
         &mut self,
         waiting: DelayedFetch,
         found: Option<FetchResult>,
-        job: Prefetch,
+        jobs: Vec<Prefetch>,
         fx: &mut Effects,
     ) {
-        self.fetches.prefetching.insert(waiting.reader, Prefetching { waiting, found, number: job.number });
-        fx.jobs.push(Job::Prefetch(job));
+        let running = jobs.iter().map(|job| (job.number, None)).collect();
+        self.fetches.prefetching.insert(waiting.reader, Prefetching { waiting, found, jobs: running });
+        fx.jobs.extend(jobs.into_iter().map(Job::Prefetch));
     }
 
-    /// The records of a response are in the page cache now, and checked.
+    /// One of those jobs has ended. After the last, the records of the response are in the page cache, and checked.
     pub(crate) fn fetch_prefetched(
         &mut self,
         now: Now,
@@ -420,12 +430,14 @@ impl Reactor {
         checked: Vec<Result<u64, ReadError>>,
         fx: &mut Effects,
     ) {
-        let is_this =
-            self.fetches.prefetching.get(&reader).is_some_and(|prefetching| prefetching.number == number);
-        let prefetched = if is_this { self.fetches.prefetching.remove(&reader) } else { None };
-        match prefetched {
-            Some(Prefetching { waiting, found: Some(mut found), .. }) => {
-                found.keep_checked(checked, &waiting, now, fx);
+        let Some(Prefetching { jobs, .. }) = self.fetches.prefetching.get_mut(&reader) else { return };
+        jobs.entry(number).and_modify(|result| *result = Some(checked));
+        if jobs.values().any(Option::is_none) {
+            return;
+        }
+        match self.fetches.prefetching.remove(&reader) {
+            Some(Prefetching { waiting, found: Some(mut found), jobs }) => {
+                found.keep_checked(jobs.into_values().flatten().flatten().collect(), &waiting, now, fx);
                 self.answer_fetch(now, &waiting, found, fx);
             }
             Some(Prefetching { waiting, found: None, .. }) => {

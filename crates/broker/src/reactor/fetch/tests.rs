@@ -17,8 +17,12 @@ fn produce(node: &mut TestNode, topic: &str, index: i32, value: u8) {
 }
 
 fn try_produce(node: &mut TestNode, topic: &str, index: i32, value: u8) -> ErrorCode {
+    try_produce_value(node, topic, index, &[value; 100])
+}
+
+fn try_produce_value(node: &mut TestNode, topic: &str, index: i32, value: &[u8]) -> ErrorCode {
     let mut batch = BatchBuilder::new(BatchMeta { producer_id: -1, ..BatchMeta::default() });
-    batch.push(&RecordFields { timestamp: 1, key: None, value: Some(&[value; 100]), headers: &[] });
+    batch.push(&RecordFields { timestamp: 1, key: None, value: Some(value), headers: &[] });
     let records = Some(Records::Bytes(batch.finish().into()));
     let part = PartitionProduceData { index, records, ..Default::default() };
     let topic = TopicProduceData { name: topic.into(), partition_data: vec![part], ..Default::default() };
@@ -280,6 +284,36 @@ fn prefetching_delays_only_its_own_fetch() {
     node.release();
     assert_eq!(offsets(parts(&reply(&mut node, first))[0]), [0]);
     assert_eq!(indexes(&reply(&mut node, behind)), [1]);
+}
+
+#[test]
+fn jobs_that_share_a_check_cut_each_partition_before_its_own_corrupt_batch() {
+    const VALUE_BYTES: usize = 300_000;
+    for ends_in_reverse in [false, true] {
+        let mut node = TestNode::new();
+        node.create("t", PARTITIONS);
+        for index in [0, 1, 2].repeat(3) {
+            assert_eq!(try_produce_value(&mut node, "t", index, &vec![7; VALUE_BYTES]), ErrorCode::None);
+        }
+        for (index, batch) in [(1, 2), (2, 1)] {
+            let position = batch * VALUE_BYTES + VALUE_BYTES / 2;
+            node.disk.flip_bit(&format!("t-{index}/00000000000000000000.log"), position as u64 * 8).unwrap();
+        }
+        node.advance(2);
+        node.hold = Hold::Prefetches;
+        let request = FetchRequest { max_bytes: i32::MAX, ..fetch((0, -1), &[(0, 0), (1, 0), (2, 0)], 0) };
+        let sent = node.send(VERSION, &request);
+        assert_eq!(node.held.len(), CHECK_JOBS);
+        if ends_in_reverse {
+            node.held.reverse();
+        }
+        node.release();
+        let response = reply(&mut node, sent);
+        assert_eq!(
+            Vec::from_iter(parts(&response).into_iter().map(offsets)),
+            [&[0, 1, 2][..], &[0, 1], &[0]]
+        );
+    }
 }
 
 /// What a client that believes what it is told knows.
