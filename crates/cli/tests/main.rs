@@ -19,6 +19,7 @@ mod kafka_tools;
 mod lost_quorum;
 mod mirrors;
 mod nodes;
+mod perf;
 mod rust_client;
 mod secure;
 mod startup;

@@ -24,7 +24,7 @@ pub(crate) struct Consume {
     topic: String,
     #[command(flatten)]
     load: Load,
-    /// Stop after this number of records.
+    /// Stop after the fetch that reaches this number of records.
     #[arg(short = 'n', long)]
     records: Option<u64>,
     /// Start at the log end offset and read only new records.

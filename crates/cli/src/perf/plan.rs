@@ -5,6 +5,7 @@ use base::Uuid;
 use client::core::Address;
 use client::{ErrorCode, NewTopic, OffsetSpec, Security};
 use std::collections::BTreeMap;
+use std::num::NonZeroUsize;
 use std::time::Duration;
 
 /// How long a socket may be silent.
@@ -66,10 +67,10 @@ impl Plan {
     }
 
     /// One share of the partitions per connection, `per_leader` connections to each leader at most.
-    pub(super) fn connections(&self, per_leader: usize) -> Vec<Leader> {
+    pub(super) fn connections(&self, per_leader: NonZeroUsize) -> Vec<Leader> {
         let mut all = Vec::new();
         for leader in &self.leaders {
-            let count = per_leader.clamp(1, leader.partitions.len());
+            let count = per_leader.get().min(leader.partitions.len());
             all.extend((0..count).map(|k| Leader {
                 address: leader.address.clone(),
                 security: leader.security.clone(),

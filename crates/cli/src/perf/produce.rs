@@ -11,6 +11,7 @@ use crate::output::Output;
 use crate::produce::{AcksArg, codec};
 use clap::Args;
 use client::{Acks, Codec, ErrorCode};
+use std::num::NonZeroUsize;
 use std::time::Duration;
 use wire::ApiKey;
 use wire::init_producer_id::InitProducerIdRequest;
@@ -57,12 +58,12 @@ pub(super) struct Load {
     /// How long to measure, such as 30s or 5m. A bare number is seconds.
     #[arg(short, long, default_value = "10s", value_parser = input::seconds)]
     pub(super) duration: Duration,
-    /// How long to run before measuring.
+    /// How long to run before measuring. The records of that time are written or read, but not counted.
     #[arg(short, long, default_value = "2s", value_parser = input::seconds)]
     pub(super) warm_up: Duration,
-    /// Connections to each leader.
-    #[arg(short, long, default_value_t = 1)]
-    pub(super) connections: usize,
+    /// Connections to each leader, but at most one for each partition.
+    #[arg(short, long, default_value = "1")]
+    pub(super) connections: NonZeroUsize,
     #[arg(long, value_enum, default_value_t)]
     pub(super) output: Output,
     #[command(flatten)]
@@ -79,6 +80,9 @@ impl Produce {
     pub(crate) fn run(self) -> Done {
         if [self.batch_records, self.request_batches, self.in_flight].contains(&0) {
             return Err(Failure::usage("--batch-records, --request-batches and --in-flight are at least 1"));
+        }
+        if self.idempotent && !matches!(self.acks, AcksArg::All) {
+            return Err(Failure::usage("--idempotent needs --acks all"));
         }
         let plan = Plan::make(&self.load.connect, &self.topic, self.load.partitions)?;
         let lanes = plan.connections(self.load.connections);

@@ -74,7 +74,9 @@ impl Report {
             Some(complaint) => {
                 Err(Failure::failed(format!("{} requests failed: {complaint}", self.tally.errors)))
             }
-            None if self.tally.records == 0 => Err(Failure::failed("nothing was measured")),
+            None if self.tally.records == 0 => Err(Failure::failed(
+                "no record was transferred after the warm-up: try --warm-up 0, or a longer or faster run",
+            )),
             None => Ok(()),
         }
     }
