@@ -355,7 +355,7 @@ impl Replica {
             .check_isr(acks)
             .and(settled)
             // With transactions version 2, the log itself rejects an unknown producer's non-zero sequence.
-            .and_then(|()| inner.unwritten.check_first(&header, is_known || is_strict))
+            .and_then(|()| inner.unwritten.check_first(&header, is_known || is_strict, now.mono))
             .inspect_err(|error| inner.unwritten.note(&header, Some(error), now.mono))?;
         inner.check_is_no_copy()?;
         inner.check_transaction(&checked, verification).map_err(|error| error.with_log_start(log_start))?;

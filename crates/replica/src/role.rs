@@ -241,6 +241,7 @@ impl Inner {
                     hit!(partition_led_anew);
                 }
                 self.log.begin_epoch(epoch);
+                self.unwritten.begin_leader_epoch(now);
                 let leader = Leader::after(
                     self.role.leader(),
                     own,

@@ -4,9 +4,9 @@
 //! `OUT_OF_ORDER_SEQUENCE_NUMBER` would make librdkafka bump its epoch, which duplicates its unacknowledged batches in other
 //! partitions. And the second batch of a new producer could overtake its first.
 //!
-//! The first one can also be missing because another node has it, or this one was not the leader yet. So a producer that is
-//! unknown and does not begin at zero has to retry once. Clients retry in order: an earlier batch then arrives first, and a
-//! producer whose state has expired goes on.
+//! After a change of leader, the first batch can also be missing because the former leader has it, or this node has refused it.
+//! So at a new leader, a producer that is unknown and does not begin at zero has to retry once, which clients do in order. Later,
+//! such a producer has expired. It is accepted at once, because older releases of sarama can fail records that they retry.
 
 use crate::ProduceError;
 use base::{Instant, Span, planted};
@@ -16,6 +16,8 @@ use wire::record::BatchHeader;
 
 /// A producer may give up a batch, or write it to another leader.
 const KEPT_FOR: Span = Span::from_secs(5);
+/// Until the Java producer gives up on a request to the former leader (`request.timeout.ms`).
+const LEADER_IS_NEW_FOR: Span = Span::from_secs(30);
 const PRODUCERS_MAX: usize = 4_096;
 
 #[derive(Debug, Default)]
@@ -26,9 +28,15 @@ pub(crate) struct Unwritten {
     swept_at: Instant,
     /// The producer ids and base sequences that were refused once, because the producer was unknown.
     challenged: BTreeSet<(i64, i32)>,
+    leads_since: Instant,
 }
 
 impl Unwritten {
+    pub(crate) fn begin_leader_epoch(&mut self, now: Instant) {
+        self.challenged.clear();
+        self.leads_since = now;
+    }
+
     pub(crate) fn check(&self, header: &BatchHeader, now: Instant) -> Result<(), ProduceError> {
         match self.batches.get(&(header.producer_id, header.producer_epoch)) {
             Some(&(sequence, at, code))
@@ -42,9 +50,16 @@ impl Unwritten {
     }
 
     /// Refuses the first attempt of a batch that may have overtaken the first ones of its producer.
-    pub(crate) fn check_first(&mut self, header: &BatchHeader, is_known: bool) -> Result<(), ProduceError> {
+    pub(crate) fn check_first(
+        &mut self,
+        header: &BatchHeader,
+        is_known: bool,
+        now: Instant,
+    ) -> Result<(), ProduceError> {
         let batch @ (_, sequence) = (header.producer_id, header.base_sequence);
-        if self.challenged.remove(&batch) || is_known || !header.has_producer() || sequence == 0 {
+        let may_overtake = !is_known && header.has_producer() && sequence != 0;
+        if self.challenged.remove(&batch) || !may_overtake || now.since(self.leads_since) >= LEADER_IS_NEW_FOR
+        {
             return Ok(());
         }
         if self.challenged.len() == PRODUCERS_MAX {
@@ -104,8 +119,9 @@ mod tests {
         let mut unwritten = Unwritten::default();
         let attempts =
             [(1, 0, false), (2, 7, true), (-1, -1, false), (3, 7, false), (3, 5, false), (3, 5, false)];
-        let passes = attempts
-            .map(|(id, sequence, is_known)| unwritten.check_first(&header(id, sequence), is_known).is_ok());
+        let passes = attempts.map(|(id, sequence, is_known)| {
+            unwritten.check_first(&header(id, sequence), is_known, Instant::ZERO).is_ok()
+        });
         assert_eq!(passes, [true, true, true, false, false, true]);
     }
 }

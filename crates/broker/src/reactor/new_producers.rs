@@ -1,6 +1,7 @@
 //! Throttles the first batches of new producers at the [limit of producer ids](crate::node::producer_limit).
 //!
-//! Such a request waits with all later ones of its connection, or that is closed.
+//! Such a request waits with all later ones of its connection, or that is closed. An error response would let the
+//! next batch overtake it, because a partition accepts any sequence number from an unknown producer.
 
 use super::Reactor;
 use super::schema_checks::SchemaVerdicts;

@@ -103,6 +103,20 @@ fn no_batch_overtakes_one_that_a_small_isr_has_refused() {
 }
 
 #[test]
+fn only_a_new_leader_makes_an_unknown_producer_retry() {
+    let write = |node: &mut TestNode, producer_id, sequence| {
+        let response = node.call(9, &idempotent(producer_id, sequence, node.now.wall.0));
+        ErrorCode::from_code(response.responses[0].partition_responses[0].error_code)
+    };
+    let mut node = TestNode::new();
+    node.advance(30);
+    assert_eq!(write(&mut node, 1, 7), ErrorCode::None);
+    node.crash();
+    assert_eq!(write(&mut node, 2, 1), ErrorCode::NotEnoughReplicas);
+    assert_eq!([0, 1].map(|sequence| write(&mut node, 2, sequence)), [ErrorCode::None; 2]);
+}
+
+#[test]
 fn the_planted_bug_of_refused_batches_is_caught() {
     base::plant::assert_caught(base::plant::Bug::C18, no_batch_overtakes_one_that_a_full_disk_has_refused);
 }

@@ -291,7 +291,6 @@ fn jobs_that_share_a_check_cut_each_partition_before_its_own_corrupt_batch() {
     const VALUE_BYTES: usize = 300_000;
     for ends_in_reverse in [false, true] {
         let mut node = TestNode::new();
-        node.create("t", PARTITIONS);
         for index in [0, 1, 2].repeat(3) {
             assert_eq!(try_produce_value(&mut node, "t", index, &vec![7; VALUE_BYTES]), ErrorCode::None);
         }
