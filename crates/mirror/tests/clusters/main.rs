@@ -79,7 +79,7 @@ fn clients_move_between_clusters_and_lose_nothing() {
 /// `BUG=F4 SEEDS=1-50` finds another.
 const PLANTED: [(Bug, u64); 8] = [
     (Bug::F1, 3),
-    (Bug::F3, 8),
+    (Bug::F3, 43),
     (Bug::F4, 4),
     (Bug::F5, 1),
     (Bug::F6, 3),
