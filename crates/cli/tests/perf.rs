@@ -1,4 +1,4 @@
-//! The figures of `ottla perf` agree with what a node has stored.
+//! `ottla perf` against a real node.
 
 use crate::harness::{OTTLA, dev, run};
 use serde_json::Value;
@@ -20,4 +20,14 @@ fn a_consumer_reads_as_many_records_as_the_producer_has_reported() {
     assert_eq!(written, requests * 5 * 3);
     let [read, _] = perf("consume t --duration 60 --fetch-wait 1");
     assert_eq!(read, written);
+}
+
+#[test]
+fn options_that_cannot_take_effect_are_refused() {
+    let (_node, _data, [kafka, _]) = dev::start(&[]);
+    for (options, named) in [("--connections 0", "--connections"), ("--idempotent --acks 1", "--acks all")] {
+        let line = format!("perf produce t -p 1 --duration 1 --warm-up 0 -b {kafka} {options}");
+        let (code, _, error) = run(Command::new(OTTLA).args(line.split(' ')), "");
+        assert!(code == 2 && error.contains(named), "{options}: {code}, {error}");
+    }
 }
