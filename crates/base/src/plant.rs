@@ -329,6 +329,11 @@ mod armed {
         ARMED.set(bug);
     }
 
+    /// Arms the bug with this name, or none if no bug has it.
+    pub fn arm_by_name(name: &str) {
+        arm(Bug::ALL.iter().copied().find(|bug| std::format!("{bug:?}") == name));
+    }
+
     /// Runs a test with a planted bug.
     ///
     /// # Panics
@@ -348,7 +353,11 @@ mod armed {
 }
 
 #[cfg(feature = "sim")]
-pub use armed::{arm, assert_caught, is_planted};
+pub use armed::{arm, arm_by_name, assert_caught, is_planted};
+
+/// Does nothing: this build carries no planted bugs.
+#[cfg(not(feature = "sim"))]
+pub const fn arm_by_name(_name: &str) {}
 
 /// Always false: this build carries no planted bugs.
 #[cfg(not(feature = "sim"))]

@@ -1,7 +1,7 @@
 //! `ottla dev` runs a connector with a password and a target on this machine without settings.
 
 mod with_worker {
-    use crate::harness::{NodeProcess, OTTLA, eventually, free_range, run};
+    use crate::harness::{NodeProcess, OTTLA, eventually, free_ranges, run};
     use std::io::{BufRead as _, BufReader};
     use std::net::TcpListener;
     use std::os::unix::fs::PermissionsExt as _;
@@ -17,6 +17,7 @@ mod with_worker {
 
     impl Site {
         fn new() -> Self {
+            crate::harness::require_worker();
             let webhook = TcpListener::bind("127.0.0.1:0").unwrap();
             webhook.set_nonblocking(true).unwrap();
             Self { directory: tempfile::tempdir().unwrap(), webhook }
@@ -70,8 +71,8 @@ mod with_worker {
     #[test]
     fn three_nodes_share_the_defaults() {
         let site = Site::new();
-        let mut nodes =
-            site.start(&format!("dev --brokers 3 --listen {} --http {}", free_range(), free_range()));
+        let [kafka, http] = free_ranges();
+        let mut nodes = site.start(&format!("dev --brokers 3 --listen {kafka} --http {http}"));
         let said = site.submit(&mut nodes, SECRET);
         assert!(site.receives_the_secret(), "{said}");
     }

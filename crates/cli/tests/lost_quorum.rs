@@ -75,8 +75,7 @@ impl Cluster {
 
     fn signal(&mut self, signal: &str, ids: &[usize]) {
         let processes: Vec<_> = ids.iter().map(|id| self.processes.remove(id).unwrap()).collect();
-        let pids = processes.iter().map(|process| process.id().to_string());
-        assert!(Command::new("kill").arg(signal).args(pids).status().unwrap().success());
+        crate::harness::signal_all(signal, processes.iter().map(|process| process.id()));
         processes.into_iter().for_each(|mut process| drop(process.wait()));
     }
 
@@ -183,16 +182,16 @@ fn one_of_three_nodes_serves_all_records_again_and_the_former_voters_stay_out() 
     cluster.transact("before", true);
     cluster.transact("torn", false);
     let name = cluster.says("cluster info", 0, "0 under-replicated").split(' ').nth(1).unwrap().to_owned();
-    cluster.signal("-KILL", &[2, 3]);
+    cluster.signal("KILL", &[2, 3]);
     cluster.logs(1, "ottla cluster recover ");
     cluster.soon_says("doctor", 4, "ottla cluster recover ");
     cluster.says("cluster recover 1 --voters-stopped", 1, "stop the node first");
-    cluster.signal("-KILL", &[1]);
+    cluster.signal("KILL", &[1]);
 
     cluster.shell("cp 1.properties kept; sed -i '/quorum.voters/s/,.*//' 1.properties");
     cluster.start(1);
     cluster.logs(1, "records 3 voters, and controller.quorum.voters does not change them");
-    cluster.signal("-KILL", &[1]);
+    cluster.signal("KILL", &[1]);
     cluster.shell("mv kept 1.properties; cp -a 1 before");
     cluster.says("cluster recover 1 --dry-run", 0, "brokers whose data is lost: 2, 3");
     cluster.says("cluster recover 1", 2, "--voters-stopped");
@@ -221,7 +220,7 @@ fn one_of_three_nodes_serves_all_records_again_and_the_former_voters_stay_out() 
     [2, 3].into_iter().for_each(|id| drop(cluster.says(&format!("cluster add --voter {id}"), 0, "")));
     cluster.says("topic alter ledger --replication-factor 3 --wait", 0, "");
     cluster.soon_says("cluster info", 0, "0 under-replicated");
-    cluster.signal("-KILL", &[1]);
+    cluster.signal("KILL", &[1]);
     cluster.bootstrap = 2;
     cluster.produce("orders", 3, 310..320);
     cluster.has("orders", 3, 320);
@@ -231,17 +230,17 @@ fn one_of_three_nodes_serves_all_records_again_and_the_former_voters_stay_out() 
 #[test]
 fn a_controller_from_a_snapshot_stays_down_until_it_gets_the_metadata_of_a_broker() {
     let mut cluster = Cluster::new(&["controller", "broker"]);
-    cluster.signal("-TERM", &[1]);
+    cluster.signal("TERM", &[1]);
     cluster.shell("cp -a 1 snapshot");
     cluster.start_all(&[1]);
     for number in 0..20 {
         cluster.says(&format!("topic create later-{number} -p 1"), 0, "");
     }
     cluster.produce("later-19", 1, 0..10);
-    cluster.signal("-KILL", &[1]);
+    cluster.signal("KILL", &[1]);
     cluster.shell("rm -r 1; mv snapshot 1");
     for has_broker in [true, false] {
-        (!has_broker).then(|| cluster.signal("-KILL", &[2]));
+        (!has_broker).then(|| cluster.signal("KILL", &[2]));
         cluster.start(1);
         cluster.logs(1, "--metadata-from THAT_NODE --discard-newer-metadata");
         assert_eq!(cluster.processes.remove(&1).unwrap().wait().unwrap().code(), Some(1));
@@ -260,7 +259,7 @@ fn a_broker_replaces_the_only_controller_by_the_printed_steps() {
     let mut cluster = Cluster::new(&["controller", "broker", "broker"]);
     cluster.says("topic create orders -p 2", 0, "");
     cluster.produce("orders", 2, 0..100);
-    cluster.signal("-KILL", &[1, 2, 3]);
+    cluster.signal("KILL", &[1, 2, 3]);
     let said =
         cluster.says("cluster recover 2 --voters-stopped", 0, "add the role controller to process.roles");
     assert!(
@@ -285,11 +284,11 @@ fn brokers_keep_their_replicas_and_give_a_dedicated_controller_their_newer_metad
     let mut cluster = Cluster::new(&["controller", "controller", "controller", "broker", "broker"]);
     cluster.says("topic create orders -p 2 --replication-factor 1", 0, "");
     cluster.produce("orders", 2, 0..100);
-    cluster.signal("-TERM", &[1]);
+    cluster.signal("TERM", &[1]);
     cluster.soon_says("doctor", 0, "the next failure of a voter costs the quorum");
     cluster.says("topic create later -p 2 --replication-factor 2", 0, "");
     cluster.produce("later", 2, 0..100);
-    cluster.signal("-KILL", &[2, 3, 4, 5]);
+    cluster.signal("KILL", &[2, 3, 4, 5]);
     cluster.shell("rm -r 2 3");
 
     let said = cluster.says("cluster recover 1 --voters-stopped", 0, "keep their replicas: 4, 5");
@@ -313,7 +312,7 @@ fn brokers_keep_their_replicas_and_give_a_dedicated_controller_their_newer_metad
 fn a_broker_does_not_join_a_restored_controller_whose_term_is_higher() {
     let mut cluster = Cluster::new(&["controller", "controller", "controller", "broker"]);
     cluster.says("topic create orders -c retention.ms=77777777", 0, "");
-    cluster.signal("-TERM", &[1, 2, 3]);
+    cluster.signal("TERM", &[1, 2, 3]);
     cluster.shell("mkdir early; cp -a 1 2 3 early");
     cluster.start_all(&[1, 2, 3]);
     for retention in (0..30).map(|round| 88_888_888 - round).chain([-1]) {
@@ -321,7 +320,7 @@ fn a_broker_does_not_join_a_restored_controller_whose_term_is_higher() {
     }
     cluster.soon_says("topic describe orders", 0, "retention.ms=-1");
     cluster.produce("orders", 1, 0..10);
-    cluster.signal("-KILL", &[1, 2, 3, 4]);
+    cluster.signal("KILL", &[1, 2, 3, 4]);
     cluster.shell("rm -r 1 2 3; mv early/* .");
     let term = |cluster: &Cluster, id: usize| -> u64 {
         let said = cluster.says(&format!("cluster recover {id} --dry-run"), 0, "");
@@ -329,7 +328,7 @@ fn a_broker_does_not_join_a_restored_controller_whose_term_is_higher() {
     };
     while term(&cluster, 1) <= term(&cluster, 4) {
         cluster.start_all(&[1, 2, 3]);
-        cluster.signal("-TERM", &[1, 2, 3]);
+        cluster.signal("TERM", &[1, 2, 3]);
     }
 
     let said = cluster.says("cluster recover 1 --voters-stopped", 0, "");
@@ -348,11 +347,11 @@ fn a_survivor_outside_the_isr_names_what_may_be_lost_and_a_replica_that_returns_
     let mut cluster = Cluster::new(&[BOTH; 3]);
     cluster.says("topic create orders -p 3 --replication-factor 3 -c min.insync.replicas=1", 0, "");
     cluster.produce("orders", 3, 0..300);
-    cluster.signal("-TERM", &[1]);
+    cluster.signal("TERM", &[1]);
     cluster.bootstrap = 2;
     cluster.produce("orders", 3, 300..320);
-    cluster.signal("-TERM", &[2]);
-    cluster.signal("-KILL", &[3]);
+    cluster.signal("TERM", &[2]);
+    cluster.signal("KILL", &[3]);
 
     let said = cluster.says(
         "cluster recover 1 --voters-stopped",
@@ -368,7 +367,7 @@ fn a_survivor_outside_the_isr_names_what_may_be_lost_and_a_replica_that_returns_
     cluster.logs(2, "removes the committed offsets 300 to 319");
     cluster.has("orders", 3, 330);
 
-    cluster.signal("-KILL", &[1, 2]);
+    cluster.signal("KILL", &[1, 2]);
     let said = cluster.says("cluster recover 3 --voters-stopped", 0, "");
     cluster.says(
         &format!("cluster recover 1 --join {} --discard-newer-metadata", quorum_id(&said)),
@@ -382,12 +381,12 @@ fn a_transactional_id_whose_latest_epochs_are_lost_is_not_fenced_by_its_partitio
     let mut cluster = Cluster::new(&[BOTH]);
     cluster.says("topic create ledger -p 1", 0, "");
     cluster.transact("a", true);
-    cluster.signal("-TERM", &[1]);
+    cluster.signal("TERM", &[1]);
     cluster.shell("mkdir early; cp -a 1/__transaction_state-* early");
     cluster.start_all(&[1]);
     ["b", "c", "d"].into_iter().for_each(|value| cluster.transact(value, true));
     cluster.soon_says("consume ledger -o beginning -e --read-committed -f %v;", 0, "a;b;c;d;");
-    cluster.signal("-TERM", &[1]);
+    cluster.signal("TERM", &[1]);
     cluster.shell("rm -r 1/__transaction_state-*; cp -a early/* 1");
     cluster.damage("1/quorum-state");
     cluster.says("storage repair 1", 0, "may have lost producer epochs");
@@ -403,8 +402,8 @@ fn the_only_controller_takes_its_damaged_metadata_from_a_broker() {
     cluster.produce("orders", 1, 0..10);
     let log = "1/__cluster_metadata-0/00000000000000000001.log";
     for (round, file) in (1..).zip([log, "1/metadata-snapshot"]) {
-        cluster.signal("-TERM", &[2]);
-        cluster.signal("-TERM", &[1]);
+        cluster.signal("TERM", &[2]);
+        cluster.signal("TERM", &[1]);
         cluster.damage(file);
         cluster.says("storage repair 1", 1, "ottla cluster recover 1 --metadata-from");
         cluster.says("cluster recover 1 --voters-stopped", 1, "--metadata-from");
@@ -423,10 +422,10 @@ fn a_single_node_rebuilds_its_snapshot_and_its_quorum_state() {
     let mut cluster = Cluster::new(&[BOTH]);
     cluster.shell("echo ottla.metadata.snapshot.entries=2 >> 1.properties");
     cluster.says("topic create orders -c retention.ms=77777777", 0, "");
-    cluster.signal("-TERM", &[1]);
+    cluster.signal("TERM", &[1]);
     cluster.start_all(&[1]);
     cluster.produce("orders", 1, 0..10);
-    cluster.signal("-TERM", &[1]);
+    cluster.signal("TERM", &[1]);
     cluster.shell("mv 1/quorum-state kept");
     cluster.start(1);
     cluster.logs(1, "'quorum-state' is missing. `ottla storage verify");
@@ -436,7 +435,7 @@ fn a_single_node_rebuilds_its_snapshot_and_its_quorum_state() {
     // The first repair sets the log aside, so the last one has only the directories of partitions.
     let cases = [("metadata-snapshot", true), ("quorum-state", true), ("metadata-snapshot", false)];
     for (round, (file, keeps_settings)) in (1..).zip(cases) {
-        cluster.signal("-TERM", &[1]);
+        cluster.signal("TERM", &[1]);
         cluster.damage(&format!("1/{file}"));
         cluster.says("storage verify 1", 4, &format!("{file}: it is damaged"));
         let said = cluster.says("storage repair 1", 0, &format!("{file} is rebuilt"));
@@ -456,7 +455,7 @@ fn a_group_is_described_although_one_of_its_partitions_has_no_leader() {
     cluster.produce("orders", 3, 0..2);
     cluster.says("consume orders --group billing -o beginning -e", 0, "");
     cluster.produce("orders", 3, 2..7);
-    cluster.signal("-TERM", &[3]);
+    cluster.signal("TERM", &[3]);
     cluster.soon_says("cluster info", 4, "");
     let said = cluster.says("group describe billing --output json", 1, "the lag is unknown");
     assert_eq!(["\"lag\":5", "\"lag\":null"].map(|lag| said.matches(lag).count()), [2, 1], "{said}");

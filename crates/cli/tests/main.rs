@@ -1,7 +1,6 @@
 //! Tests of the program `ottla` with real nodes.
 //!
-//! Two module names select the lane. Tests in `with_worker` need `ottla-sql`, and tests in `with_deadlines`
-//! cannot run at a low priority.
+//! A test that needs more than Rust and a shell is ignored, with the reason. `cargo xtask test` installs what it needs, and runs it.
 
 #![expect(clippy::unwrap_used, reason = "a test may stop at the first surprise")]
 

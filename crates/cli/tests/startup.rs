@@ -99,6 +99,7 @@ fn the_check_names_each_setting_without_effect() {
 }
 
 #[test]
+#[ignore = "needs user namespaces and ip"]
 fn the_default_address_as_a_flag_of_dev_overrides_a_variable() {
     let home = tempfile::tempdir().unwrap();
     let script = r#"ip link set lo up
@@ -129,6 +130,7 @@ fn help_and_man_pages_show_no_value_from_the_environment() {
 }
 
 #[test]
+#[ignore = "needs user namespaces and ip"]
 fn a_new_node_needs_a_data_directory_and_one_below_tmp_is_a_finding() {
     // The descriptor keeps the program within reach if it was built below /tmp.
     let script = r#"ip link set lo up

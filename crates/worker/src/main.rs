@@ -49,8 +49,9 @@ fn main() -> ExitCode {
         return editor::run().map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);
     }
     let thread = std::thread::Builder::new().name("sql".to_owned()).stack_size(STACK_BYTES).spawn(|| {
-        #[cfg(feature = "planted")]
-        plant();
+        if features::TESTS_WORKER {
+            plant_bug();
+        }
         let parent = Parent::new();
         let outcome = parent.request().map_err(Stop::from).and_then(|request| run(&parent, &request));
         let has_succeeded = outcome.map_err(|stop| parent.send(&Event::from(stop))).is_ok();
@@ -63,11 +64,10 @@ fn main() -> ExitCode {
     }
 }
 
-#[cfg(feature = "planted")]
+/// The variable names a bug of `docs/internals/planted.md`.
 #[expect(clippy::disallowed_methods, reason = "a test sets it")]
-fn plant() {
-    let name = std::env::var("OTTLA_PLANTED").unwrap_or_default();
-    base::plant::arm(base::plant::Bug::ALL.iter().copied().find(|bug| format!("{bug:?}") == name));
+fn plant_bug() {
+    base::plant::arm_by_name(&std::env::var("OTTLA_PLANTED").unwrap_or_default());
 }
 
 fn run(parent: &Parent, request: &Request) -> Result<(), Stop> {

@@ -64,7 +64,8 @@ def read_field(stream: io.BytesIO) -> bytes | None:
 def compress(codec: int, plain: bytes) -> bytes:
     match CODECS[codec]:
         case "gzip":
-            return gzip.compress(plain, mtime=0)
+            # Its size is among the recorded observations, so it must not depend on the system's zlib.
+            return bytes(cramjam.gzip.compress(plain))
         case "snappy":
             block = bytes(cramjam.snappy.compress_raw(plain))
             return XERIAL + struct.pack(">i", len(block)) + block

@@ -219,5 +219,5 @@ class Scenario:
             if is_misled:
                 self.observations.append(MISLED_LOOKUP)
                 continue
-            what = "max timestamp" if target == MAX_TIMESTAMP else self.age(target)
+            what = {MAX_TIMESTAMP: "max timestamp", 0: "1970"}.get(target) or self.age(target)
             self.note(f"offset for {what}, committed={committed}", (error, self.age(timestamp), offset))

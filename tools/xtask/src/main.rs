@@ -20,16 +20,13 @@ const USAGE: &str = "usage: cargo xtask CHORE
 
   codegen [--check]   write crates/wire/src/generated from crates/wire/schema, or fail when it is stale
   test [--install] [--lane NAME]...
-                      everything that CI runs, or the named lanes; --install gets missing prerequisites
-  test --changed [REVISION]
-                      the lints, and the tests of the crates that the changes since HEAD or REVISION affect
+                      the tests that need other tools than Rust, or the named lanes; --install gets missing prerequisites
   test --long [--minutes N] [--soak MINUTES] [--lane NAME]...
                       the lanes and their slices with new seeds, for hours; or for N minutes, the slices that have
                       waited longest
+  test --prepare      install what all lanes need, and run none
   test --list         the lanes and the slices
   lane NAME           one lane or slice, with the build as it is
-  cargo COMMAND [ARGUMENT]...
-                      a Cargo command that reuses the lanes' build, as in `cargo test --test cli lost_quorum`
   site                the manual as a searchable site in target/site
   cluster [KILLS|PART]
                       only the clusters of the lane `process`: kill -9, pauses, restarts, growth, busy loops, power loss (as
@@ -68,7 +65,6 @@ fn main() -> ExitCode {
         ["test", rest @ ..] => test::main(rest),
         ["lane", name] => test::lane(name),
         ["lane", name, "--here"] => test::lane_here(name),
-        ["cargo", command, rest @ ..] => shell::run("cargo", &cargo::arguments(command, rest)),
         ["site"] => test::manual::site(),
         ["cluster"] => test::cluster::alone(None),
         ["cluster", what] => test::cluster::alone(Some(what)),

@@ -23,7 +23,7 @@ use wire::{ApiKey, ErrorCode, RequestHead};
 const HEAD: &str = "\
 # Supported APIs
 
-Generated from the API table (`UPDATE=1 cargo xtask cargo test --lib support_matrix`); Kafka 4.4's keys and
+Generated from the API table (`UPDATE=1 cargo test --workspace --lib support_matrix`); Kafka 4.4's keys and
 ranges, and the [older versions](clients.md#old-clients) of Kafka 3.9. \"Advertised\" is the range in ApiVersions, where it differs.
 
 The last column lists the ACL permissions that a client needs: each of them on every resource of its type that the
@@ -67,7 +67,7 @@ fn the_support_matrix_is_fresh() {
     let committed = std::fs::read_to_string(&path).unwrap_or_default();
     assert!(
         committed == fresh,
-        "docs/reference/support-matrix.md is stale: run UPDATE=1 cargo xtask cargo test --lib support_matrix"
+        "docs/reference/support-matrix.md is stale: run UPDATE=1 cargo test --workspace --lib support_matrix"
     );
 }
 

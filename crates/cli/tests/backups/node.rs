@@ -1,7 +1,7 @@
 //! A cluster, and what the tests do with it.
 
 pub(crate) use crate::harness::eventually;
-use crate::harness::{HOST, NodeProcess, OTTLA, free_address, free_range};
+use crate::harness::{HOST, NodeProcess, OTTLA, free_address, free_ranges};
 use base::EndOffset;
 use client::core::{Target, parse_addresses};
 use client::{
@@ -100,8 +100,7 @@ impl Site {
     }
 
     pub(crate) fn start_cluster(&self, data: &str, count: usize, options: &str) -> (Node<'_>, Vec<u32>) {
-        let new = || [free_range(), free_range()];
-        let [kafka, http] = self.2.lock().unwrap().entry(data.to_owned()).or_insert_with(new).clone();
+        let [kafka, http] = self.2.lock().unwrap().entry(data.to_owned()).or_insert_with(free_ranges).clone();
         let mut nodes = self.spawn(&format!(
             "dev --brokers {count} --listen {kafka} --http {http} --data-dir {data} {SETTINGS} {options}"
         ));

@@ -117,6 +117,7 @@ fn run(script: &str, home: &Path) -> Option<String> {
 }
 
 #[test]
+#[ignore = "needs user namespaces, ip, OpenSSL, keytool and Python"]
 #[expect(clippy::disallowed_methods, reason = "the user may choose shapes, which run side by side")]
 fn every_shape_starts_and_carries_records() {
     let all: Vec<&str> = include_str!("shapes.txt").split("\n== ").skip(1).collect();

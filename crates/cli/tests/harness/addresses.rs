@@ -25,9 +25,12 @@ pub(crate) fn free_address() -> String {
     format!("{HOST}:{}", free_port())
 }
 
-/// The first of the addresses that `ottla dev` needs for up to five brokers.
-pub(crate) fn free_range() -> String {
-    format!("{HOST}:{}", reserve(500))
+/// The values of `--listen` and `--http` for `ottla dev` with up to five brokers.
+pub(crate) fn free_ranges() -> [String; 2] {
+    // The nodes reach each other on 127.0.0.1, 100 ports higher. Those must not be ephemeral ports, nor another process's.
+    static NEXT: AtomicU32 = AtomicU32::new(0);
+    let kafka = 2_000 + std::process::id() % 16 * 400 + NEXT.fetch_add(5, Ordering::Relaxed) % 400;
+    [format!("{HOST}:{kafka}"), format!("{HOST}:{}", reserve(500))]
 }
 
 fn reserve(ports: u32) -> u16 {

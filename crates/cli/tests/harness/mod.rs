@@ -5,12 +5,13 @@ pub(crate) mod dev;
 mod eventually;
 mod process;
 
-pub(crate) use addresses::{HOST, free_address, free_port, free_range};
+pub(crate) use addresses::{HOST, free_address, free_port, free_ranges};
 pub(crate) use eventually::eventually;
 pub(crate) use process::NodeProcess;
 
 use std::io::Write as _;
 use std::process::{Child, Command, Stdio};
+use std::sync::LazyLock;
 
 pub(crate) const OTTLA: &str = env!("CARGO_BIN_EXE_ottla");
 
@@ -31,5 +32,22 @@ pub(crate) fn finish(mut child: Child, input: &str) -> (i32, String, String) {
 }
 
 pub(crate) fn signal(name: &str, pid: impl ToString) {
-    assert!(Command::new("kill").args(["-s", name, &pid.to_string()]).status().unwrap().success());
+    signal_all(name, [pid]);
+}
+
+/// Uses the shell's `kill`, because a minimal system has no such program.
+pub(crate) fn signal_all(name: &str, pids: impl IntoIterator<Item = impl ToString>) {
+    let pids = pids.into_iter().map(|pid| pid.to_string());
+    assert!(
+        Command::new("sh").args(["-c", r#"kill -s "$0" "$@""#, name]).args(pids).status().unwrap().success()
+    );
+}
+
+/// Builds `ottla-sql` if Cargo has not, as with `cargo test -p ottla-cli`.
+pub(crate) fn require_worker() {
+    static IS_BUILT: LazyLock<bool> = LazyLock::new(|| {
+        let build = ["build", "--package=ottla-sql", "--features=base/sim,features/worker-tests"];
+        features::TESTS_WORKER || Command::new(env!("CARGO")).args(build).status().unwrap().success()
+    });
+    assert!(*IS_BUILT, "ottla-sql cannot be built");
 }

@@ -4,7 +4,7 @@ mod health;
 mod sharing;
 mod with_worker;
 
-use crate::harness::{NodeProcess, OTTLA, free_range, signal};
+use crate::harness::{NodeProcess, OTTLA, free_ranges, signal};
 use std::process::Command;
 use std::time::Duration;
 
@@ -20,18 +20,9 @@ struct Nodes {
 
 impl Nodes {
     fn start() -> Self {
-        let data = tempfile::tempdir().unwrap();
+        let (data, [kafka, http]) = (tempfile::tempdir().unwrap(), free_ranges());
         let mut command = Command::new(OTTLA);
-        command.args([
-            "dev",
-            "--brokers",
-            "3",
-            "--listen",
-            &free_range(),
-            "--http",
-            &free_range(),
-            "--data-dir",
-        ]);
+        command.args(["dev", "--brokers", "3", "--listen", &kafka, "--http", &http, "--data-dir"]);
         let mut process = NodeProcess::start(command.arg(data.path()));
         let (brokers, pids) = (process.printed("kafka="), process.broker_pids(3));
         Self { process, brokers, pids, data }

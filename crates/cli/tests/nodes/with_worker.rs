@@ -9,6 +9,7 @@ const ROUND: i64 = 2_000;
 
 #[test]
 fn a_job_continues_exactly_when_its_node_is_killed_or_frozen() {
+    crate::harness::require_worker();
     let nodes = Nodes::start();
     let sql = |sql: &str| nodes.say(&["sql", sql, "--wait", "--format", "csv", "--timeout", "90"]);
     let job = || {
@@ -61,6 +62,7 @@ fn a_job_continues_exactly_when_its_node_is_killed_or_frozen() {
 
 #[test]
 fn the_backlog_of_one_producer_does_not_make_that_of_another_late_after_a_frozen_leader() {
+    crate::harness::require_worker();
     let (nodes, directory) = (Nodes::start(), tempfile::tempdir().unwrap());
     let json = |arguments: &[&str], brokers: &str| {
         let mut command = Command::new(OTTLA);
@@ -105,6 +107,7 @@ fn the_backlog_of_one_producer_does_not_make_that_of_another_late_after_a_frozen
 
 #[test]
 fn records_that_wait_for_a_frozen_follower_are_not_late() {
+    crate::harness::require_worker();
     let (nodes, directory) = (Nodes::start(), tempfile::tempdir().unwrap());
     let json = |arguments: &[&str], brokers: &str| {
         let mut command = Command::new(OTTLA);

@@ -29,6 +29,7 @@ fn so_do_those_of_level_16_before_the_upgrade_is_finalized() {
 
 #[test]
 fn a_job_converts_its_state_only_after_the_upgrade_is_finalized() {
+    crate::harness::require_worker();
     let directory = Directory::unpack(16);
     let node = directory.start();
     node.run("produce sales", r#"{"price": 40}"#).unwrap();
@@ -45,6 +46,7 @@ fn a_job_converts_its_state_only_after_the_upgrade_is_finalized() {
 }
 
 fn continue_jobs(level: i64) {
+    crate::harness::require_worker();
     let directory = Directory::unpack(level);
     let node = directory.start();
     if level < 16 {

@@ -10,6 +10,7 @@ const FILE: &str = r#"{"name":"=1+1","n":-5,"tags":["a"]}
 
 /// Runs `ottla sql` with the table `t`.
 fn sql(arguments: &[&str], input: &str) -> (i32, String, String) {
+    crate::harness::require_worker();
     let directory = tempfile::tempdir().unwrap();
     std::fs::write(directory.path().join("t.jsonl"), FILE).unwrap();
     let script = "\u{feff}-- the count\r\nSELECT COUNT(*) AS n\r\nFROM t;\r\n".encode_utf16();
@@ -68,7 +69,9 @@ fn a_query_fails_at_its_memory_limit() {
 }
 
 #[test]
+#[ignore = "needs script, of util-linux"]
 fn the_shell_keeps_definitions_and_continues_after_an_error() {
+    crate::harness::require_worker();
     let lines = "CREATE VIEW v AS SELECT n + 1 AS next FROM t; SELECT nope;\nSELECT MIN(next) * 1000 AS least\nFROM v;\nexit\n";
     let directory = tempfile::tempdir().unwrap();
     std::fs::write(directory.path().join("t.jsonl"), FILE).unwrap();

@@ -1,4 +1,4 @@
-//! `ottla sql` on a real node and on files. The lane `sql` builds the program `ottla-sql` that it needs.
+//! `ottla sql` on a real node and on files.
 
 mod backups;
 mod change_events;

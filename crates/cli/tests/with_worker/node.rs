@@ -25,6 +25,7 @@ pub(super) struct Node {
 
 impl Node {
     pub(super) fn new(settings: &[&str]) -> Self {
+        crate::harness::require_worker();
         let registry = format!("http://{}", free_address());
         let listener = format!("ottla.schema.registry.listeners={registry}");
         let own = [&listener, "transaction.state.log.num.partitions=1", "offsets.topic.num.partitions=1"];

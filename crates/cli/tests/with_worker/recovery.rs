@@ -2,7 +2,6 @@
 
 use super::node::Node;
 use crate::harness::eventually;
-use std::process::Command;
 
 const JOBS: &str = "CREATE TABLE numbers (n BIGINT);
     CREATE TABLE doubled AS SELECT n * 2 AS n FROM numbers;
@@ -31,7 +30,7 @@ fn results_are_exact_after_crashes_and_the_loss_of_the_local_state() {
         match round % 3 {
             0 => {
                 let both = eventually(|| workers(&node), |all| all.len() == 2);
-                assert!(Command::new("kill").arg("-9").args(both).status().unwrap().success());
+                crate::harness::signal_all("KILL", both);
             }
             1 => node.restart(|_| {}),
             _ => node.restart(|node| {

@@ -58,6 +58,6 @@ fn the_reference_is_fresh() {
     let committed = std::fs::read_to_string(&path).unwrap_or_default();
     assert!(
         committed == fresh,
-        "docs/reference/config.md is stale: run UPDATE=1 cargo xtask cargo test --lib the_reference"
+        "docs/reference/config.md is stale: run UPDATE=1 cargo test --workspace --lib the_reference"
     );
 }

@@ -1,6 +1,6 @@
 //! Two whole clusters that copy from each other, with faults in both and between them, in one thread and from one seed.
 //!
-//! `SEEDS=100-200 cargo xtask cargo test --test clusters` runs other seeds, and `TRACE=500` shows the latest events of
+//! `SEEDS=100-200 cargo test --workspace --test clusters` runs other seeds, and `TRACE=500` shows the latest events of
 //! a cluster in which something is wrong.
 
 #![expect(clippy::unwrap_used, reason = "a test may stop at the first surprise")]
@@ -91,6 +91,7 @@ const PLANTED: [(Bug, u64); 8] = [
 const TRIED: u64 = 100;
 
 #[test]
+#[ignore = "takes minutes: the lane sim runs it"]
 fn planted_bugs_are_noticed() {
     let wanted = variable("BUG");
     for (bug, seed) in PLANTED {

@@ -9,7 +9,7 @@ const LINES_MAX: usize = 14;
 
 const HEAD: &str = "## Protocol differences by API
 
-This page is generated from `crates/broker/tests/scripts` (`UPDATE=1 cargo xtask cargo test --lib deviations`). The scripts also run
+This page is generated from `crates/broker/tests/scripts` (`UPDATE=1 cargo test --workspace --lib deviations`). The scripts also run
 against Apache Kafka 4.4.0 (those in `old_versions` against 3.9.1), and fail if a listed difference disappears. Each entry shows a
 request, the reason, and the lines in which Ottla's response (`ottla|`) differs from Kafka's (`kafka|`).
 ";

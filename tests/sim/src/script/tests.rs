@@ -38,7 +38,7 @@ fn the_page_of_deviations_is_fresh() {
     let committed = std::fs::read_to_string(deviations::path()).unwrap_or_default();
     assert!(
         committed == fresh,
-        "docs/reference/deviations.md is stale: run UPDATE=1 cargo xtask cargo test --lib deviations"
+        "docs/reference/deviations.md is stale: run UPDATE=1 cargo test --workspace --lib deviations"
     );
 }
 

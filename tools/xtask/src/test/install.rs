@@ -1,7 +1,7 @@
 //! The ways to install Ottla, each followed by producing and consuming. The checks are in `packaging/tests`.
 
 use super::packages;
-use crate::cargo::TestBinary;
+use crate::cargo::Tests;
 use crate::package;
 use crate::shell::{locate, root, run};
 
@@ -41,8 +41,7 @@ pub(crate) fn containers() -> Result<(), String> {
 /// Runs the transcripts of the front ends with Kafka's tools.
 pub(super) fn compare_tools() -> Result<(), String> {
     let jars = packages::jars("../../../packaging/tests/kafka-tools.xml", "kafka-tools")?;
-    TestBinary::named("cli")?
-        .run(&[&format!("TOOLS_CLASS_PATH={jars}")], &["kafka_tools::with_deadlines::transcript"])
+    Tests::Ordinary("test(the_tools_have_kafkas_output)").run(&[&format!("TOOLS_CLASS_PATH={jars}")])
 }
 
 pub(super) fn images() -> Result<(), String> {

@@ -1,8 +1,8 @@
 //! The lanes of an ordinary run.
 
 use super::{
-    Extent, clients, console, differential, install, manual, mirrors, packages, process, script, sim, sql,
-    starved, streams, unit, uses,
+    Extent, clients, console, differential, install, manual, mirrors, process, script, sim, sql, starved,
+    streams, unit, uses,
 };
 use crate::cargo::Stage;
 
@@ -37,22 +37,13 @@ pub(super) enum Queue {
     Waiting,
     /// At the lowest priority, so without real nodes under deadlines.
     Computing,
-    /// It fills the time that the build and the previous queue leave, because no other lane waits for it.
+    /// It fills the time that the previous queue leaves, because no other lane waits for it.
     Simulating,
     /// A slice of a long run. It runs alone, after the lanes.
     Long,
 }
 
 pub(super) const LANES: &[Lane] = &[
-    Lane {
-        name: "packages",
-        what: "downloads and builds the clients and the peers of the other lanes, while the broker compiles",
-        needs: "java python node go",
-        minutes: 5,
-        stage: None,
-        queue: Queue::First,
-        run: packages::fetch_all,
-    },
     Lane {
         name: "starved",
         what: "a cluster beside busy loops",
@@ -74,7 +65,7 @@ pub(super) const LANES: &[Lane] = &[
     Lane {
         name: "clients",
         what: "real clients, content checked",
-        needs: "user-namespaces procps gssapi kerberos openssl ip go kcat java python node",
+        needs: "procps gssapi kerberos openssl go kcat java python node",
         minutes: 6,
         stage: Some(Stage::Broker),
         queue: Queue::Deadlines,
@@ -82,8 +73,8 @@ pub(super) const LANES: &[Lane] = &[
     },
     Lane {
         name: "mirrors",
-        what: "backups, and topics copied from Apache Kafka, byte for byte, while our node is killed",
-        needs: "procps kcat java minio",
+        what: "topics copied from Apache Kafka, byte for byte, while our node is killed",
+        needs: "procps kcat java",
         minutes: 3,
         stage: Some(Stage::Broker),
         queue: Queue::Waiting,
@@ -109,21 +100,21 @@ pub(super) const LANES: &[Lane] = &[
     },
     Lane {
         name: "script",
-        what: "scripts against the machine, our server and Apache Kafka",
-        needs: "java",
-        minutes: 8,
+        what: "the protocol scripts against a real node",
+        needs: "",
+        minutes: 3,
         stage: Some(Stage::Broker),
-        queue: Queue::Deadlines,
-        run: script::run,
+        queue: Queue::Waiting,
+        run: script::on_ottla,
     },
     Lane {
         name: "cli",
-        what: "the command line and the Rust client with real nodes",
-        needs: "user-namespaces procps ip",
+        what: "the Rust tests that need MinIO, OpenSSL, keytool or namespaces",
+        needs: "cargo-nextest user-namespaces ip minio openssl java python script",
         minutes: 2,
-        stage: Some(Stage::Broker),
+        stage: Some(Stage::Tests),
         queue: Queue::Waiting,
-        run: unit::cli,
+        run: unit::with_tools,
     },
     Lane {
         name: "streams",
@@ -136,19 +127,28 @@ pub(super) const LANES: &[Lane] = &[
     },
     Lane {
         name: "differential",
-        what: "random topic settings and operations against our server and Apache Kafka",
-        needs: "java python",
-        minutes: 2,
+        what: "random topic histories against the recorded answers of Apache Kafka",
+        needs: "python",
+        minutes: 1,
         stage: Some(Stage::Broker),
+        queue: Queue::Waiting,
+        run: differential::against_recording,
+    },
+    Lane {
+        name: "kafka",
+        what: "our command line and our Rust client against Apache Kafka",
+        needs: "cargo-nextest java",
+        minutes: 2,
+        stage: Some(Stage::Tests),
         queue: Queue::Deadlines,
-        run: differential::run,
+        run: clients::against_kafka,
     },
     Lane {
         name: "sql",
-        what: "queries, jobs and connectors on real nodes and PostgreSQL",
-        needs: "procps python openssl postgres pgbouncer",
-        minutes: 7,
-        stage: Some(Stage::Worker),
+        what: "jobs and connectors beside PostgreSQL and DuckDB",
+        needs: "cargo-nextest procps python openssl postgres pgbouncer",
+        minutes: 5,
+        stage: Some(Stage::Tests),
         queue: Queue::Waiting,
         run: sql::lane,
     },
@@ -175,23 +175,14 @@ pub(super) const LANES: &[Lane] = &[
         what: "format, generated files, tidy, clippy",
         needs: "clippy gssapi",
         minutes: 6,
-        stage: Some(Stage::Tests),
+        stage: None,
         queue: Queue::Computing,
         run: unit::lints,
     },
     Lane {
-        name: "unit",
-        what: "unit tests, models and documentation examples",
-        needs: "",
-        minutes: 6,
-        stage: Some(Stage::Tests),
-        queue: Queue::Computing,
-        run: unit::tests,
-    },
-    Lane {
         name: "fuzz",
         what: "messages, batches, codecs and the log's files, damaged by a fixed generator",
-        needs: "",
+        needs: "cargo-nextest",
         minutes: 2,
         stage: Some(Stage::Tests),
         queue: Queue::Computing,
@@ -200,9 +191,9 @@ pub(super) const LANES: &[Lane] = &[
     Lane {
         name: "sim",
         what: "nodes and clusters in the simulator",
-        needs: "",
+        needs: "cargo-nextest",
         minutes: 15,
-        stage: Some(Stage::Broker),
+        stage: Some(Stage::Tests),
         queue: Queue::Simulating,
         run: sim::lane,
     },

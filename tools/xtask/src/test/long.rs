@@ -63,9 +63,7 @@ fn fill(
 
 /// A slice that fails or is shortened keeps its place, so the next run tries it again.
 fn run_round(slice: &'static Lane, options: Options) -> Result<LaneResult, String> {
-    if let Some(Err(error)) = slice.stage.map(cargo::build) {
-        return Ok(LaneResult::unbuilt(slice, &error));
-    }
+    slice.stage.map_or(Ok(()), cargo::build)?;
     let seed = seed()?.unwrap_or_else(draw_seed);
     let repeat = format!("{SEED}={seed} cargo xtask test --lane {}", slice.name);
     say(&format!("$ {repeat}"));

@@ -5,7 +5,6 @@
 use super::kafka::Kafka;
 use super::node::{Node, cli};
 use super::packages::jars;
-use super::unit;
 use crate::clock::{now, sleep};
 use crate::shell::{capture, root, say};
 use std::io::Write as _;
@@ -32,7 +31,6 @@ const EPOCH: std::ops::Range<usize> = 12..16;
 const HEADER_BYTES: usize = 61;
 
 pub(super) fn run() -> Result<(), String> {
-    unit::mirrors()?;
     let kafka = Kafka::start("mirrors-kafka", &SETTINGS.map(str::to_owned))?;
     let mut node = Node::start("mirrors")?;
     let count = PARTITIONS.to_string();

@@ -1,6 +1,5 @@
-//! `cargo xtask test`: everything, in lanes that also run alone, and a table of how long each took.
+//! `cargo xtask test`: what `cargo test` leaves out, in lanes that also run alone, and a table of how long each took.
 
-mod changed;
 pub(crate) mod clients;
 pub(crate) mod cluster;
 mod console;
@@ -51,8 +50,7 @@ use slices::SLICES;
 
 const USAGE: &str =
     "usage: cargo xtask test [--install] [--long [--minutes N]] [--soak MINUTES] [--lane NAME]...
-       cargo xtask test --changed [REVISION]
-       cargo xtask test --list";
+       cargo xtask test --prepare | --list";
 
 /// How much a run does of what can be done for any length of time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,8 +72,7 @@ impl Extent {
 /// Runs the lanes that the arguments name, or all.
 pub(crate) fn main(arguments: &[&str]) -> Result<(), String> {
     match arguments {
-        ["--changed"] => changed::run("HEAD"),
-        ["--changed", since] => changed::run(since),
+        ["--prepare"] => prepare(),
         ["--list"] => {
             all_lanes()
                 .for_each(|lane| say(&format!("{:<19}{:>3} min  {}", lane.name, lane.minutes, lane.what)));
@@ -83,6 +80,12 @@ pub(crate) fn main(arguments: &[&str]) -> Result<(), String> {
         }
         _ => Selection::parse(arguments)?.run(),
     }
+}
+
+/// Installs the tools, clients and peers of all lanes. It needs no build, so it can run beside one.
+fn prepare() -> Result<(), String> {
+    let missing = needs::provide(&Vec::from_iter(LANES.iter().flat_map(Lane::needs)), true);
+    missing.first().map_or_else(packages::fetch_all, |need| Err(need.remedy()))
 }
 
 /// Runs one lane with the build as it is.
@@ -151,6 +154,7 @@ impl Selection {
             return Err(format!("{} of the lanes cannot run on this machine", left_out.len()));
         }
         let (slices, lanes): (Vec<_>, Vec<_>) = lanes.into_iter().partition(|lane| lane.queue == Queue::Long);
+        lanes.iter().filter_map(|lane| lane.stage).max().map_or(Ok(()), crate::cargo::build)?;
         let mut ended = schedule::run_all(&lanes);
         ended.extend(long::run(&slices, self.long)?);
         print_results(&ended);

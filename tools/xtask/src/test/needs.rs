@@ -1,6 +1,5 @@
 //! What lanes need of the machine, how to detect it, and how `--install` gets it.
 
-use crate::cargo::GSSAPI_PROBE;
 use crate::shell::{has, root, run, say, succeeds};
 
 /// A program, a version or a privilege.
@@ -69,7 +68,7 @@ const NEEDS: &[Need] = &[
         &[Manual("allow unprivileged user namespaces")],
     ),
     probed("clippy", LINTERS_PROBE, &[Manual(LINTERS_REMEDY)]),
-    probed("gssapi", GSSAPI_PROBE, &[Apt("clang libkrb5-dev pkg-config")]),
+    probed("gssapi", "command -v clang && pkg-config krb5-gssapi", &[Apt("clang libkrb5-dev pkg-config")]),
     probed(
         "java",
         "javac --release 25 -version && command -v mvn",
@@ -125,6 +124,7 @@ const NEEDS: &[Need] = &[
     program("nft", &[Apt("nftables")]),
     program("openssl", &[Apt("openssl")]),
     program("pgbouncer", &[Apt("pgbouncer")]),
+    program("script", &[Apt("bsdutils")]),
     program("shellcheck", &[Apt("shellcheck")]),
     program("strace", &[Apt("strace")]),
     program(
@@ -132,6 +132,7 @@ const NEEDS: &[Need] = &[
         &[Conda("actionlint=1.7.12"), Go("github.com/rhysd/actionlint/cmd/actionlint@v1.7.12")],
     ),
     program("cargo-deny", &[Conda("cargo-deny"), Crate("cargo-deny")]),
+    program("cargo-nextest", &[Conda("cargo-nextest"), Crate("cargo-nextest")]),
     program("etcd", &[Conda("etcd"), Manual("use --install, with micromamba")]),
     program("helm", &[Conda("kubernetes-helm=4.2.0"), Go("helm.sh/helm/v4/cmd/helm@v4.2.0")]),
     program("kube-apiserver", &[Conda("kubernetes-server"), Manual("use --install, with micromamba")]),

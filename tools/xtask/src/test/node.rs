@@ -11,7 +11,7 @@ use std::process::{Child, Command, Stdio};
 pub(crate) enum Program {
     /// The build that all lanes share.
     Dev,
-    /// The same with TLS and logins.
+    /// The build with Kerberos, started with TLS and logins.
     Secure,
     /// The release build with so many open files at most.
     Release { open_files: u32 },
@@ -20,7 +20,8 @@ pub(crate) enum Program {
 impl Program {
     fn command(self) -> Command {
         match self {
-            Self::Dev | Self::Secure => Command::new(root().join("target/debug/ottla")),
+            Self::Dev => Command::new(root().join("target/debug/ottla")),
+            Self::Secure => Command::new(root().join(crate::cargo::WITH_KERBEROS)),
             Self::Release { open_files } => {
                 // It replaces itself by the program: the process stays the same.
                 let mut command = Command::new("prlimit");

@@ -5,7 +5,7 @@ use crate::shell::{capture, root};
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
-/// Lane `packages`. The other lanes install what they need themselves if it has not run.
+/// A lane fetches what it needs itself if this has not run.
 pub(super) fn fetch_all() -> Result<(), String> {
     let fetched = [
         jars("kafka.xml", "kafka").map(drop),

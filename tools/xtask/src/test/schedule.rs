@@ -1,15 +1,13 @@
-//! Runs lanes, each in a process of its own, in an order that keeps two cores busy. Lanes that mostly wait start
-//! as soon as their programs are built. The rest of the build and the lanes that compute get the remaining CPU time.
+//! Runs lanes, each in a process of its own, in an order that keeps two cores busy. The lanes that compute get the CPU time
+//! that those with real nodes leave.
 
 use super::lanes::{Lane, Queue};
 use super::threads::{join, two_at_a_time};
-use crate::cargo::{self, Stage};
 use crate::clock::now;
 use crate::shell::{command, root, say};
 use std::fs::File;
 use std::path::PathBuf;
 use std::process::Stdio;
-use std::sync::OnceLock;
 use std::time::Duration;
 
 /// As many lines of a lane's failures are repeated at most, each of as many characters.
@@ -25,29 +23,12 @@ pub(super) struct LaneResult {
     pub(super) cpu_minutes: Option<f64>,
 }
 
-/// Builds what the lanes need, and runs them.
+/// Runs lanes whose stages are built.
 pub(super) fn run_all(lanes: &[&'static Lane]) -> Vec<LaneResult> {
-    let built: [OnceLock<Result<(), String>>; 3] = Default::default();
-    let run = |lane: &&'static Lane| match lane.stage.map(|stage| built[stage as usize].wait()) {
-        Some(Err(error)) => LaneResult::unbuilt(lane, error),
-        Some(Ok(())) | None => run_one(lane, &[], lanes.len() > 1),
-    };
+    let run = |lane: &&'static Lane| run_one(lane, &[], lanes.len() > 1);
     let of = |queue: Queue| Vec::from_iter(lanes.iter().copied().filter(|lane| lane.queue == queue));
     let run_queue = |queue: Queue| Vec::from_iter(of(queue).iter().map(run));
     std::thread::scope(|scope| {
-        scope.spawn(|| {
-            let (start, mut outcome) = (now(), Ok(()));
-            for stage in
-                Stage::ALL.into_iter().filter(|stage| lanes.iter().any(|lane| lane.stage == Some(*stage)))
-            {
-                outcome = outcome.and_then(|()| cargo::build(stage));
-                say(&format!(
-                    "build stage {stage:?} ended after {:.1} minutes",
-                    start.elapsed().as_secs_f64() / 60.0
-                ));
-                built[stage as usize].get_or_init(|| outcome.clone());
-            }
-        });
         let mut ended = run_queue(Queue::First);
         let background =
             [Queue::Computing, Queue::Simulating].map(|queue| scope.spawn(move || run_queue(queue)));
@@ -109,12 +90,6 @@ pub(super) fn cpu_minutes() -> Option<f64> {
     let stat = std::fs::read_to_string("/proc/self/stat").ok()?;
     let times = stat.rsplit(')').next()?.split_whitespace().skip(11).take(4);
     times.map(|ticks| Some(ticks.parse::<f64>().ok()? / TICKS_PER_MINUTE)).sum()
-}
-
-impl LaneResult {
-    pub(super) fn unbuilt(lane: &'static Lane, error: &str) -> Self {
-        Self { lane, outcome: Err(error.to_owned()), took: Duration::ZERO, cpu_minutes: None }
-    }
 }
 
 fn file_of(lane: &Lane, extension: &str) -> PathBuf {

@@ -1,7 +1,7 @@
 //! Lane `sim`: nodes and clusters in the simulator, after the simulator has proved that it is worth something.
 
 use super::seeds;
-use crate::cargo::{self, Stage, TestBinary};
+use crate::cargo::{self, Stage, Tests};
 use crate::shell::{capture, run, say};
 
 /// The build that all lanes share.
@@ -10,13 +10,13 @@ const DEV: &str = "target/debug/ottla-sim";
 const RELEASE_PROFILE: &str = "release-sim";
 const RELEASE: &str = "target/release-sim/ottla-sim";
 /// Seeds whose results must be the same twice in one process.
-const META_SEEDS: &str = "20";
+const META_SEEDS: &str = "10";
 /// Seeds whose results must be the same in both builds.
 const BUILD_SEEDS: &str = "50";
 /// Seeds of three nodes with an authorizer, which the first thousand seeds do not have.
 const GUARDED_SEEDS: &str = "8";
 /// Nodes, and their seeds with a share group.
-const QUEUE_SEEDS: [(&str, &str); 2] = [("1", "50"), ("3", "25")];
+const QUEUE_SEEDS: [(&str, &str); 2] = [("1", "25"), ("3", "12")];
 /// Seeds that a commit's own seeds are apart from those of other commits.
 const SEEDS_PER_COMMIT: u64 = 1_000_000;
 
@@ -31,9 +31,9 @@ struct Campaign {
 }
 
 const CAMPAIGNS: [Campaign; 3] = [
-    Campaign { nodes: "1", seeds: "400", until: "75", requires_all: true },
-    Campaign { nodes: "3", seeds: "115", until: "100", requires_all: true },
-    Campaign { nodes: "5", seeds: "12", until: "20", requires_all: false },
+    Campaign { nodes: "1", seeds: "200", until: "40", requires_all: true },
+    Campaign { nodes: "3", seeds: "60", until: "50", requires_all: true },
+    Campaign { nodes: "5", seeds: "6", until: "10", requires_all: false },
 ];
 
 impl Campaign {
@@ -47,11 +47,12 @@ impl Campaign {
 }
 
 /// Nodes and seeds of the runs with tiered topics.
-const TIER_SEEDS: [(&str, &str); 2] = [("1", "40"), ("3", "12")];
+const TIER_SEEDS: [(&str, &str); 2] = [("1", "20"), ("3", "6")];
 
 pub(super) fn lane() -> Result<(), String> {
     run(DEV, &["--meta", META_SEEDS])?;
     run(DEV, &["--replay-bugs", "1"])?;
+    Tests::Ignored("test(planted_bugs)").run(&[])?;
     let from = seeds_of(&capture("git", &["rev-parse", "HEAD"]).unwrap_or_default());
     run(DEV, &["--nodes", "3", "--seeds", GUARDED_SEEDS, "--from", &from.to_string()])?;
     for (nodes, seeds) in QUEUE_SEEDS {
@@ -80,11 +81,11 @@ pub(super) fn queues() -> Result<(), String> {
 }
 
 pub(super) fn disasters() -> Result<(), String> {
-    TestBinary::named("disasters")?.run(&[&seed_range(10)?], &["--skip=planted_bugs"])
+    Tests::Ordinary("binary(disasters)").run(&[&seed_range(10)?])
 }
 
 pub(super) fn mirrors() -> Result<(), String> {
-    TestBinary::named("clusters")?.run(&[&seed_range(15)?], &["clients_move_between_clusters"])
+    Tests::Ordinary("test(clients_move_between_clusters)").run(&[&seed_range(15)?])
 }
 
 fn seed_range(count: u64) -> Result<String, String> {

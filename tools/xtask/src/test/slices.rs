@@ -2,9 +2,9 @@
 
 use super::lanes::{Lane, Queue};
 use super::{
-    Extent, cluster, differential, grey, install, net, process, sim, soak, sql, streams, unit, uses,
+    Extent, cluster, differential, grey, install, net, process, script, sim, soak, sql, streams, unit, uses,
 };
-use crate::cargo::Stage;
+use crate::cargo::{self, Stage};
 
 /// Tests that take too long for every commit. Each round has new seeds.
 pub(super) struct Slice {
@@ -17,12 +17,12 @@ pub(super) const SLICES: &[Slice] = &[
     Slice {
         lane: Lane {
             name: "unit-seeds",
-            what: "all unit tests and models with new seeds",
-            needs: "user-namespaces procps ip",
-            minutes: 6,
-            stage: Some(Stage::Tests),
+            what: "`cargo test --workspace` with new seeds",
+            needs: "",
+            minutes: 12,
+            stage: None,
             queue: Queue::Long,
-            run: || unit::tests().and_then(|()| unit::cli()),
+            run: || cargo::in_workspace("test", "--no-fail-fast"),
         },
         rounds: 1,
     },
@@ -90,7 +90,7 @@ pub(super) const SLICES: &[Slice] = &[
         lane: Lane {
             name: "sim-disasters",
             what: "10 seeds of repairs, recoveries and each lasting fault",
-            needs: "",
+            needs: "cargo-nextest",
             minutes: 3,
             stage: Some(Stage::Tests),
             queue: Queue::Long,
@@ -102,7 +102,7 @@ pub(super) const SLICES: &[Slice] = &[
         lane: Lane {
             name: "sim-mirrors",
             what: "15 seeds of two clusters that mirror each other",
-            needs: "",
+            needs: "cargo-nextest",
             minutes: 3,
             stage: Some(Stage::Tests),
             queue: Queue::Long,
@@ -126,7 +126,7 @@ pub(super) const SLICES: &[Slice] = &[
         lane: Lane {
             name: "fuzz-seeds",
             what: "50 times the damaged inputs of the unit tests",
-            needs: "",
+            needs: "cargo-nextest",
             minutes: 3,
             stage: Some(Stage::Tests),
             queue: Queue::Long,
@@ -244,13 +244,25 @@ pub(super) const SLICES: &[Slice] = &[
     },
     Slice {
         lane: Lane {
+            name: "script-kafka",
+            what: "the answers that the scripts have recorded, against Apache Kafka itself",
+            needs: "java",
+            minutes: 8,
+            stage: Some(Stage::Broker),
+            queue: Queue::Long,
+            run: script::on_kafka,
+        },
+        rounds: 1,
+    },
+    Slice {
+        lane: Lane {
             name: "differential-seeds",
             what: "300 topic histories against Apache Kafka",
             needs: "java python",
             minutes: 8,
             stage: Some(Stage::Broker),
             queue: Queue::Long,
-            run: || differential::histories(300),
+            run: differential::against_kafka,
         },
         rounds: 1,
     },
@@ -270,9 +282,9 @@ pub(super) const SLICES: &[Slice] = &[
         lane: Lane {
             name: "sql-moves",
             what: "running jobs move to Flink",
-            needs: "java",
+            needs: "cargo-nextest java",
             minutes: 5,
-            stage: Some(Stage::Worker),
+            stage: Some(Stage::Tests),
             queue: Queue::Long,
             run: sql::move_to_flink,
         },
@@ -282,9 +294,9 @@ pub(super) const SLICES: &[Slice] = &[
         lane: Lane {
             name: "sql-releases",
             what: "jobs fail over between releases",
-            needs: "",
+            needs: "cargo-nextest",
             minutes: 12,
-            stage: Some(Stage::Worker),
+            stage: Some(Stage::Tests),
             queue: Queue::Long,
             run: sql::fail_over_between_releases,
         },
@@ -294,7 +306,7 @@ pub(super) const SLICES: &[Slice] = &[
         lane: Lane {
             name: "sql-postgres",
             what: "random queries against PostgreSQL",
-            needs: "python postgres",
+            needs: "cargo-nextest python postgres",
             minutes: 4,
             stage: Some(Stage::Tests),
             queue: Queue::Long,
@@ -354,7 +366,7 @@ pub(super) const SLICES: &[Slice] = &[
         lane: Lane {
             name: "containers-tools",
             what: "the expected output of the Kafka tools against Kafka's own",
-            needs: "java procps",
+            needs: "cargo-nextest java procps",
             minutes: 5,
             stage: Some(Stage::Tests),
             queue: Queue::Long,

@@ -1,11 +1,10 @@
-//! Lane `sql`: `ottla sql` on real nodes. Its slices compare the engine with Flink and PostgreSQL.
+//! Lane `sql`: jobs and connectors beside PostgreSQL and DuckDB. Its slices compare the engine with Flink and PostgreSQL.
 
-use super::{packages, unit};
-use crate::cargo::TestBinary;
+use super::packages;
+use crate::cargo::Tests;
 use crate::shell::{root, run};
 
 pub(super) fn lane() -> Result<(), String> {
-    unit::with_worker()?;
     with_postgres("cli")?;
     python(&["unittest", "test_replication", "test_cutover", "test_access"])?;
     python(&["lives"])?;
@@ -34,13 +33,13 @@ pub(super) fn ask_flink() -> Result<(), String> {
 /// Runs those tests of a binary that need PostgreSQL.
 pub(super) fn with_postgres(binary: &str) -> Result<(), String> {
     let wrapper = root().join("tests/interop/postgres/with-postgres");
-    TestBinary::named(binary)?.run(&[&wrapper.to_string_lossy()], &["--ignored", "postgres"])
+    Tests::Ignored(&format!("binary({binary}) & test(postgres)")).run(&[&wrapper.to_string_lossy()])
 }
 
 /// Moves running jobs to Flink.
 pub(super) fn move_to_flink() -> Result<(), String> {
     let jars = format!("FLINK_JARS={}", packages::jars("flink.xml", "flink")?);
-    TestBinary::named("cli")?.run(&[&jars], &["--ignored", "with_worker::moves"])
+    Tests::Ignored("test(with_worker::moves)").run(&[&jars])
 }
 
 /// Builds the workers of the last releases with state formats 1 and 2 from the history, and lets their jobs continue.
@@ -48,8 +47,7 @@ pub(super) fn fail_over_between_releases() -> Result<(), String> {
     let worker = |commit| super::releases::build_release(commit, "worker", "ottla-sql");
     let workers =
         [format!("WORKER_0_1_0={}", worker("36dcbf19")?), format!("WORKER_0_2_0={}", worker("d4fe6076")?)];
-    TestBinary::named("cli")?
-        .run(&workers.each_ref().map(String::as_str), &["--ignored", "with_worker::releases"])
+    Tests::Ignored("test(with_worker::releases)").run(&workers.each_ref().map(String::as_str))
 }
 
 /// Compares the tables of jobs with DuckDB, after more and longer random lives than the lane has.

@@ -41,6 +41,7 @@ fn hold(minio: &Minio, start: &'static str, word: &'static str) -> Arc<Barrier> 
 }
 
 #[test]
+#[ignore = "needs MinIO"]
 fn generations_share_their_objects_and_are_restored() {
     let site = Site::new();
     let (_minio, old, new) = (Minio::start(&site), with_topic(&site, "old"), site.start("new"));
@@ -74,6 +75,7 @@ fn generations_share_their_objects_and_are_restored() {
 }
 
 #[test]
+#[ignore = "needs MinIO"]
 fn a_missing_object_is_named_and_copied_again_and_a_missing_index_is_rebuilt() {
     let site = Site::new();
     let (_minio, node) = (Minio::start(&site), with_topic(&site, "data"));
@@ -98,6 +100,7 @@ fn a_missing_object_is_named_and_copied_again_and_a_missing_index_is_rebuilt() {
 }
 
 #[test]
+#[ignore = "needs MinIO"]
 fn a_later_run_fences_an_earlier_one_and_removes_its_objects() {
     let site = Site::new();
     let (minio, node) = (Minio::start(&site), with_topic(&site, "data"));
@@ -119,6 +122,7 @@ fn a_later_run_fences_an_earlier_one_and_removes_its_objects() {
 }
 
 #[test]
+#[ignore = "needs MinIO"]
 fn a_restore_says_that_its_generation_has_been_removed() {
     let site = Site::new();
     let (minio, node) = (Minio::start(&site), with_topic(&site, "data"));
@@ -133,6 +137,7 @@ fn a_restore_says_that_its_generation_has_been_removed() {
 }
 
 #[test]
+#[ignore = "needs MinIO"]
 fn a_run_succeeds_if_the_first_response_to_each_write_is_lost() {
     let site = Site::new();
     let (minio, node) = (Minio::start(&site), with_topic(&site, "data"));
@@ -151,6 +156,7 @@ fn a_run_succeeds_if_the_first_response_to_each_write_is_lost() {
 }
 
 #[test]
+#[ignore = "needs MinIO"]
 fn every_request_outlasts_a_broken_response() {
     let site = Site::new();
     let (minio, node, is_broken) = (Minio::start(&site), with_topic(&site, "data"), AtomicBool::new(false));
@@ -165,6 +171,7 @@ fn every_request_outlasts_a_broken_response() {
 }
 
 #[test]
+#[ignore = "needs MinIO"]
 fn an_offset_that_changes_on_its_way_is_not_restored() {
     let site = Site::new();
     let (minio, node) = (Minio::start(&site), with_topic(&site, "data"));
@@ -190,6 +197,7 @@ fn an_offset_that_changes_on_its_way_is_not_restored() {
 }
 
 #[test]
+#[ignore = "needs MinIO"]
 fn a_run_whose_probe_is_deleted_does_not_blame_the_store() {
     let site = Site::new();
     let (minio, node) = (Minio::start(&site), with_topic(&site, "data"));
@@ -204,6 +212,7 @@ fn a_run_whose_probe_is_deleted_does_not_blame_the_store() {
 }
 
 #[test]
+#[ignore = "needs MinIO"]
 fn a_store_that_ignores_conditions_or_loses_objects_gets_no_generation() {
     let site = Site::new();
     let (minio, node) = (Minio::start(&site), with_topic(&site, "data"));
@@ -221,6 +230,7 @@ fn a_store_that_ignores_conditions_or_loses_objects_gets_no_generation() {
 }
 
 #[test]
+#[ignore = "needs MinIO"]
 fn a_failing_store_is_not_taken_for_damage() {
     let site = Site::new();
     let (minio, node) = (Minio::start(&site), with_topic(&site, "data"));
@@ -243,6 +253,7 @@ fn a_failing_store_is_not_taken_for_damage() {
 }
 
 #[test]
+#[ignore = "needs MinIO"]
 fn wrong_settings_have_remedies_and_show_no_credentials() {
     let site = Site::new();
     let _minio = Minio::start(&site);
@@ -258,6 +269,7 @@ fn wrong_settings_have_remedies_and_show_no_credentials() {
 
 /// The relay stands in for the instance metadata service.
 #[test]
+#[ignore = "needs MinIO"]
 fn instance_credentials_are_requested_only_with_their_flag() {
     let site = Site::new();
     let (minio, requests) = (Minio::start(&site), Arc::new(Mutex::new(String::new())));

@@ -49,6 +49,7 @@ fn fill(node: &Node<'_>) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "needs MinIO"]
 fn a_bucket_serves_old_records_and_survives_its_cluster() {
     let site = Site::new();
     let minio = Minio::start(&site);
@@ -117,6 +118,7 @@ fn list_nothing(minio: &Minio, hides_folders: bool, missing: &'static [&str]) {
 }
 
 #[test]
+#[ignore = "needs MinIO"]
 fn a_partition_that_listings_omit_is_not_skipped() {
     let site = Site::new();
     let minio = Minio::start(&site);
@@ -181,6 +183,7 @@ fn the_loss_of_the_last_commit_is_damage() {
 }
 
 #[test]
+#[ignore = "needs MinIO"]
 fn uploads_are_read_back_unless_the_store_rejects_a_wrong_crc() {
     for checks_crc in [true, false] {
         let site = Site::new();
@@ -215,6 +218,7 @@ fn uploads_are_read_back_unless_the_store_rejects_a_wrong_crc() {
 }
 
 #[test]
+#[ignore = "needs MinIO"]
 fn an_object_that_a_bucket_corrupts_is_uploaded_again() {
     let site = Site::new();
     let (minio, corrupt) = (Minio::start(&site), std::sync::OnceLock::new());
@@ -338,6 +342,7 @@ fn a_drain_fails_if_its_broker_hangs_before_it_has_read_its_objects_back() {
 
 /// The relay stands in for the instance metadata service.
 #[test]
+#[ignore = "needs MinIO"]
 fn a_node_asks_for_instance_credentials_only_if_it_may() {
     let site = Site::new();
     let (minio, requests) = (Minio::start(&site), Arc::new(Mutex::new(String::new())));

@@ -12,10 +12,11 @@ mod schemas;
 mod secure;
 mod tools;
 
+use super::kafka::Kafka;
 use super::node::Node;
 use super::packages::{environment, go_programs, jars, package};
 use super::threads::join;
-use super::unit;
+use super::{script, unit};
 use crate::shell::{capture, root, say};
 use matrix::Column;
 
@@ -27,9 +28,11 @@ const PROGRAMS: &[Program] = &[java, confluent, kafka_python, aiokafka, kafkajs,
 /// The clients in `tests/interop/go`, and their programs.
 const GO_CLIENTS: [(&str, &str); 3] =
     [("sarama 1.63", "sarama"), ("sarama 1.38", "sarama-1.38"), ("kafka-go 0.4", "kafka-go")];
+const RUST_CLIENT_SETTINGS: &str =
+    include_str!("../../../../../crates/cli/tests/rust_client/broker.properties");
 
 pub(super) fn run() -> Result<(), String> {
-    unit::with_deadlines()?;
+    crate::cargo::build_with_kerberos()?;
     let go = go_programs()?;
     let node = Node::start("clients")?;
     own_examples(&node)?;
@@ -71,9 +74,16 @@ fn ottla(node: &Node) -> Result<Column, String> {
     lines::ottla(&node.address)
 }
 
-/// What our own command line does in this lane, against any broker.
-pub(super) fn own_command_line(broker: &str) -> Result<(), String> {
-    lines::ottla(broker).map(|_| ())
+/// Lane `kafka`: our clients use only Kafka's protocol. Kafka 3.9 has transactions without KIP-890, and no stable consumer protocol.
+pub(super) fn against_kafka() -> Result<(), String> {
+    let mut settings = script::settings()?;
+    settings.extend(RUST_CLIENT_SETTINGS.lines().map(str::to_owned));
+    let kafka = Kafka::start("client-kafka", &settings)?;
+    lines::ottla(&kafka.address)?;
+    unit::rust_client(&kafka.address, "all()")?;
+    drop(kafka);
+    let old = Kafka::start_old("client-old-kafka", &settings)?;
+    unit::rust_client(&old.address, "test(/::transactions::|classic/)")
 }
 
 fn java(node: &Node) -> Result<Column, String> {

@@ -27,6 +27,7 @@ const CASES: &[Case] = &[
 ];
 
 #[test]
+#[ignore = "needs OpenSSL and keytool"]
 fn each_setting_takes_effect() {
     let machine = Machine::new(2);
     for (program, arguments) in [

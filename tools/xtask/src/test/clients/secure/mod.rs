@@ -15,7 +15,7 @@ use kerberos::Kdc;
 use std::io::Write as _;
 use std::process::{Command, Stdio};
 
-const OTTLA: &str = "target/debug/ottla";
+const OTTLA: &str = crate::cargo::WITH_KERBEROS;
 const USER: &str = "alice";
 const PASSWORD: &str = "a secret, with = and \u{e4}";
 const SCRAM: [&str; 2] = ["SCRAM-SHA-256", "SCRAM-SHA-512"];
