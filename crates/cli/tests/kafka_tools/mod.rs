@@ -1,9 +1,7 @@
 //! The front ends for Kafka's tools. With `TOOLS_CLASS_PATH`, Kafka's own tools run in their place.
 
-mod with_deadlines {
-    mod format;
-    mod transcript;
-}
+mod format;
+mod transcript;
 
 use crate::harness::{OTTLA, run};
 use std::fs;

@@ -1,6 +1,11 @@
 //! Real nodes with the files of `ottla secure init`: who counts as a node, what is audited, and logins that expire.
 
-mod with_deadlines;
+mod anonymous;
+mod client_files;
+mod deleted_users;
+mod logins;
+mod replication;
+mod settings;
 
 use crate::harness::{HOST, NodeProcess, OTTLA, free_port, run};
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};

@@ -4,13 +4,12 @@ use super::{read, sources};
 use crate::shell::root;
 
 /// Folders whose tables have rows of the form `case("KEY KEY", …)`.
-const TABLES: [&str; 2] =
-    ["crates/broker/src/settings_tests", "crates/cli/tests/secure/with_deadlines/settings"];
+const TABLES: [&str; 2] = ["crates/broker/src/settings_tests", "crates/cli/tests/secure/settings"];
 
 /// Keys whose effect another test shows: the keys, the file, and the function.
 #[rustfmt::skip] // one row per test
 const NAMED: &[(&str, &str, &str)] = &[
-    ("config.providers", "crates/cli/tests/secure/with_deadlines/settings/network.rs", "each_setting_takes_effect"),
+    ("config.providers", "crates/cli/tests/secure/settings/network.rs", "each_setting_takes_effect"),
     ("controller.quorum.auto.join.enable", "crates/broker/src/metadata/tests.rs", "a_controller_with_auto_join_becomes_a_voter"),
     ("controller.quorum.bootstrap.servers", "crates/broker/src/metadata/tests.rs", "a_node_with_an_empty_directory_joins_through_one_address"),
     ("controller.quorum.voters", "crates/broker/src/metadata/tests.rs", "three_nodes_form_one_cluster_with_the_same_metadata"),
@@ -33,18 +32,18 @@ const NAMED: &[(&str, &str, &str)] = &[
     ("ottla.sql.state.bytes.max ottla.sql.workers.max", "crates/cli/tests/with_worker/jobs.rs", "jobs_are_limited_in_number_and_state"),
     ("ottla.state.protection.enable", "crates/broker/src/settings_tests/protection.rs", "own_state_is_destroyed_only_on_purpose"),
     ("ottla.metadata.snapshot.entries", "crates/broker/src/metadata/tests.rs", "a_member_that_is_far_behind_takes_over_a_snapshot"),
-    ("ottla.mirror.adopting ottla.mirror.origins", "crates/cli/tests/mirrors/with_deadlines.rs", "links_with_prefixes_do_not_loop_and_empty_topics_become_mirrors"),
+    ("ottla.mirror.adopting ottla.mirror.origins", "crates/cli/tests/mirrors/links.rs", "links_with_prefixes_do_not_loop_and_empty_topics_become_mirrors"),
     ("ottla.mirror.fence", "crates/cluster/src/controller/mirrors.rs", "a_delayed_request_does_not_resume_a_source_topic"),
-    ("ottla.mirror.follows.log.start", "crates/cli/tests/mirrors/with_deadlines.rs", "a_mirror_follows_effective_settings_their_removal_and_the_log_start"),
-    ("ottla.mirror.promoted", "crates/cli/tests/mirrors/with_deadlines.rs", "a_failback_recognizes_mirrored_records_that_the_source_has_deleted"),
-    ("ottla.mirror.skipped ottla.mirror.trimmed.partitions", "crates/cli/tests/mirrors/with_deadlines.rs", "a_gap_stops_an_empty_mirror_and_is_recorded_when_it_is_skipped"),
+    ("ottla.mirror.follows.log.start", "crates/cli/tests/mirrors/links.rs", "a_mirror_follows_effective_settings_their_removal_and_the_log_start"),
+    ("ottla.mirror.promoted", "crates/cli/tests/mirrors/links.rs", "a_failback_recognizes_mirrored_records_that_the_source_has_deleted"),
+    ("ottla.mirror.skipped ottla.mirror.trimmed.partitions", "crates/cli/tests/mirrors/links.rs", "a_gap_stops_an_empty_mirror_and_is_recorded_when_it_is_skipped"),
     ("ottla.mirror.cuts", "crates/broker/src/api/tests/copies.rs", "records_that_the_other_cluster_never_had_are_removed_once"),
     ("ottla.mirror.link ottla.mirror.state", "crates/broker/src/api/tests/copies.rs", "clients_write_to_a_copy_only_after_its_promotion"),
-    ("ottla.mirror.source.id ottla.mirror.source.topic", "crates/cli/tests/mirrors/with_deadlines.rs", "a_mirror_keeps_its_records_when_its_source_is_recreated"),
+    ("ottla.mirror.source.id ottla.mirror.source.topic", "crates/cli/tests/mirrors/links.rs", "a_mirror_keeps_its_records_when_its_source_is_recreated"),
     ("ottla.unregister.when.stopped", "crates/broker/src/settings_tests/nodes.rs", "a_broker_that_is_marked_for_removal_is_unregistered_once_it_stops"),
-    ("ottla.store.access.key.id ottla.store.endpoint ottla.store.region ottla.store.secret.access.key", "crates/cli/tests/backups/with_deadlines/tiers.rs", "a_bucket_serves_old_records_and_survives_its_cluster"),
+    ("ottla.store.access.key.id ottla.store.endpoint ottla.store.region ottla.store.secret.access.key", "crates/cli/tests/backups/tiers.rs", "a_bucket_serves_old_records_and_survives_its_cluster"),
     ("ottla.store.ca.file", "crates/cli/tests/startup.rs", "a_store_that_lacks_a_ca_or_a_supported_identity_names_what_works"),
-    ("ottla.store.instance.credentials", "crates/cli/tests/backups/with_deadlines/tiers.rs", "a_node_asks_for_instance_credentials_only_if_it_may"),
+    ("ottla.store.instance.credentials", "crates/cli/tests/backups/tiers.rs", "a_node_asks_for_instance_credentials_only_if_it_may"),
     ("process.roles", "crates/broker/src/metadata/tests.rs", "controllers_and_brokers_may_be_nodes_of_their_own"),
     ("replica.selector.class", "crates/broker/src/replication/failover.rs", "a_consumer_reads_committed_records_from_the_replica_in_its_rack"),
     ("sasl.jaas.config", "crates/broker/src/settings_tests/security.rs", "each_setting_takes_effect"),

@@ -1,6 +1,4 @@
-//! The lane `mirrors` runs these tests, because links have timeouts and cannot wait for the processor.
-
-mod acls;
+//! What links copy, and how their topics are promoted.
 
 use crate::mirrors::node::{Node, eventually};
 use crate::mirrors::relay::Relay;

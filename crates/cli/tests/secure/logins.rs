@@ -1,10 +1,4 @@
-//! Handshakes and logins have deadlines. These tests therefore run in the lane `clients`, and not at the low priority of `unit`.
-
-mod anonymous;
-mod client_files;
-mod deleted_users;
-mod replication;
-mod settings;
+//! Logins of clients and nodes, their expiry, and their audit.
 
 use super::*;
 use crate::harness::{HOST, OTTLA};
