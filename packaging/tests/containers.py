@@ -218,11 +218,14 @@ def the_image_runs_dev_and_keeps_its_volume():
 
     # Earlier images ignored the variables of Kafka, and wrote no such file.
     (volume("dev") / "ottla-settings").unlink()
-    node = Container().configure({**KAFKA, "KAFKA_LOG_DIRS": "/tmp/kraft-combined-logs"}, volumes).start(ports=same_ports())
+    variables = {**KAFKA, "KAFKA_LOG_DIRS": "/tmp/kraft-combined-logs"}
+    node = Container().configure(variables, volumes).start()
+    assert node.process.wait(40) != 0 and "KAFKA_LOG_DIRS" in node.log.read_text()
+    node.remove()
+    node = Container().configure({**variables, "OTTLA_KAFKA_ENVIRONMENT_ENABLE": "false"}, volumes).start(ports=same_ports())
     node.printed("Try it")
     consume(ottla, "127.0.0.1:9092")
     node.stop()
-    assert "KAFKA_LOG_DIRS" in node.log.read_text()
 
 
 def the_image_runs_server_for_the_variables_of_kafka():

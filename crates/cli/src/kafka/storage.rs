@@ -134,7 +134,7 @@ fn settings(flags: &mut Flags, file: &Overrides) -> Done<Overrides> {
     };
     // With bootstrap servers, the node would wait to join their cluster.
     stored.extend(founds.then(|| (BOOTSTRAP_KEY.to_owned(), String::new())));
-    let mut errors = review(&stored, false).errors;
+    let mut errors = review(&stored).errors;
     errors.retain(|error| error.contains(CLUSTER_ID_KEY) || error.contains(INITIAL_USERS_KEY));
     if errors.is_empty() {
         Ok(stored)

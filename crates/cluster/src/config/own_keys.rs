@@ -181,9 +181,7 @@ pub(super) const OWN_KEYS: &[ConfigKey] = &[
         Valid::Any,
         Update::ReadOnly,
         None,
-        Effect::Used(
-            "Whether KAFKA_… variables and CLUSTER_ID are read. They are, unless an earlier release created the data directory.",
-        ),
+        Effect::Used("Whether KAFKA_… variables and CLUSTER_ID are read. They are, unless it is false."),
     ),
     row(
         "ottla.metadata.snapshot.entries",

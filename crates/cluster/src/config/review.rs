@@ -48,16 +48,14 @@ pub struct Review {
     pub warnings: Vec<String>,
 }
 
-/// Checks the static settings of a node. One that `is_upgraded` from an earlier release gets warnings for what that release
-/// accepted and a new node is refused.
+/// Checks the static settings of a node.
 #[must_use]
-pub fn review(given: &Overrides, is_upgraded: bool) -> Review {
+pub fn review(given: &Overrides) -> Review {
     let mut review = Review::default();
-    let mut refusals = Vec::new();
     review.errors.extend(zookeeper(given));
     for (name, value) in given {
         if POLICIES.contains(&name.as_str()) && !value.trim().is_empty() {
-            refusals.push(format!("{name} is not enforced, because no Java class can be loaded: remove it, and restrict clients by ACLs and quotas"));
+            review.errors.push(format!("{name} is not enforced, because no Java class can be loaded: remove it, and restrict clients by ACLs and quotas"));
         } else if name != "zookeeper.connect" || zookeeper(given).is_none() {
             review.add(name, value);
         }
@@ -72,7 +70,7 @@ pub fn review(given: &Overrides, is_upgraded: bool) -> Review {
         review.warnings.extend(disabled_tokens(config));
         review.warnings.extend(default_id(&review.settings, config));
         match config.unused_inter_broker(get) {
-            Some((text, true)) if config.quorum.has_peers() => refusals.push(text),
+            Some((text, true)) if config.quorum.has_peers() => review.errors.push(text),
             unused => review.warnings.extend(unused.map(|(text, _)| text)),
         }
     }
@@ -81,7 +79,6 @@ pub fn review(given: &Overrides, is_upgraded: bool) -> Review {
             review.errors.push(error.0);
         }
     }
-    if is_upgraded { &mut review.warnings } else { &mut review.errors }.extend(refusals);
     review
 }
 

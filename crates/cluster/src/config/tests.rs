@@ -289,7 +289,7 @@ fn tokens_without_keys_leave_the_other_mechanisms() {
         ("listener.security.protocol.map", "IN:SASL_PLAINTEXT"),
         ("sasl.enabled.mechanisms", "OAUTHBEARER,SCRAM-SHA-256"),
     ]);
-    let review = super::review(&own, false);
+    let review = super::review(&own);
     assert!(review.warnings.iter().any(|text| text.starts_with("OAUTHBEARER is disabled")), "{review:?}");
     let listener = review.config.unwrap().sasl.listeners.remove(0);
     let names = alloc::vec::Vec::from_iter(listener.mechanisms.iter().map(|mechanism| mechanism.name()));

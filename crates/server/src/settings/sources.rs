@@ -29,8 +29,6 @@ pub(super) struct Merged {
     pub(super) settings: Overrides,
     /// The variables that keys come from.
     pub(super) variables: BTreeMap<String, String>,
-    /// An earlier release has created the data directory.
-    pub(super) is_upgraded: bool,
     pub(super) errors: Vec<String>,
     pub(super) warnings: Vec<String>,
 }
@@ -62,23 +60,29 @@ pub fn render(mut file: Overrides, environment: &[(String, String)]) -> Result<R
 }
 
 impl Sources {
-    /// Fails only if the file cannot be read, because everything else would be reported for the wrong settings.
+    /// Fails only if the file cannot be read or a source is ambiguous, because everything else would be reported for the wrong
+    /// settings.
     pub(super) fn merge(&self) -> Result<Merged, String> {
         let own = Variables::of_ottla(&self.environment);
         let above_kafka: Overrides =
             [&self.flags, &own.settings, &self.sets].into_iter().flatten().map(cloned).collect();
         let mut merged = Merged::default();
-        let file = self.read_file(&above_kafka, &mut merged)?;
+        let PropertiesFile { settings: file, literal, escaped_keys } = self.read_file()?;
         let switch = above_kafka.get(KAFKA_ENVIRONMENT_KEY).or_else(|| file.get(KAFKA_ENVIRONMENT_KEY));
-        let reads_kafkas = switch.map_or(!merged.is_upgraded, |switch| switch.eq_ignore_ascii_case("true"));
-        let (mut kafka, mut jaas_file) =
-            (Variables::of_kafka(&self.environment), environment::jaas_file(&self.environment));
+        let reads_kafkas = switch.is_none_or(|switch| switch.eq_ignore_ascii_case("true"));
+        let environment = if reads_kafkas { &self.environment[..] } else { &[] };
+        let (mut kafka, jaas_file) = (Variables::of_kafka(environment), environment::jaas_file(environment));
+        if self.names_early_directory(&literal, &above_kafka) {
+            let unconfirmed = kafka.names.values().chain(&jaas_file).filter(|_| switch.is_none());
+            refuse_changed_meaning(&escaped_keys, &Vec::from_iter(unconfirmed.cloned()))?;
+        }
+        merged.warnings.extend(escaped_keys.iter().map(|key| {
+            format!(
+                "{key} has a backslash that is read as an escape, as in Kafka. Write \\\\ for a backslash"
+            )
+        }));
         if reads_kafkas {
-            run_start_script(&mut kafka, &self.environment, &file, &mut merged);
-        } else {
-            let mut names: Vec<String> = std::mem::take(&mut kafka).names.into_values().collect();
-            names.extend(jaas_file.take().map(|file| format!("the JAAS file {file}")));
-            merged.warnings.extend((!names.is_empty() && switch.is_none()).then(|| ignored(&names)));
+            run_start_script(&mut kafka, environment, &file, &mut merged);
         }
         let settings: Overrides = [&self.defaults, &file, &kafka.settings, &above_kafka]
             .into_iter()
@@ -104,36 +108,52 @@ impl Sources {
         Ok(merged)
     }
 
-    /// Earlier releases kept backslashes that Java drops. A password or a rule must not change with an upgrade.
-    fn read_file(&self, above: &Overrides, merged: &mut Merged) -> Result<Overrides, String> {
-        let text =
-            self.file.as_deref().map(read_text).transpose().map_err(|error| error.0)?.unwrap_or_default();
-        let name = self.file.as_ref().map(|file| file.display().to_string()).unwrap_or_default();
-        let as_java = java::parse(&text).map_err(|error| format!("{name}: {error}"));
-        let Some(as_before) = parse_properties(&text).ok().or_else(|| as_java.clone().ok()) else {
-            return as_java;
+    fn read_file(&self) -> Result<PropertiesFile, String> {
+        let Some(path) = &self.file else { return Ok(PropertiesFile::default()) };
+        let text = read_text(path).map_err(|error| error.0)?;
+        let settings = java::parse(&text).map_err(|error| format!("{}: {error}", path.display()))?;
+        let literal = parse_properties(&text).unwrap_or_else(|_| settings.clone());
+        // Both readings of PEM text are the same certificate.
+        let differs = |(key, value): &(&String, &String)| {
+            literal
+                .get(*key)
+                .is_some_and(|kept| kept.replace("\\n", "\n").replace("\\r", "\r").trim() != *value)
         };
-        let before: Overrides =
-            [&self.defaults, &as_before, above].into_iter().flatten().map(cloned).collect();
-        let dirs = data_dirs(&provide(before.clone()).unwrap_or(before));
-        let could_start = self.file.is_some() || !self.defaults.is_empty() || !self.flags.is_empty();
-        merged.is_upgraded = could_start && dirs.iter().any(|dir| is_from_earlier_release(dir.as_ref()));
-        for (key, value) in as_java.iter().flatten() {
-            // Both readings of PEM text are the same certificate.
-            let differs = |before: &String| before.replace("\\n", "\n").replace("\\r", "\r").trim() != value;
-            if as_before.get(key).is_some_and(differs) {
-                let reading = if merged.is_upgraded {
-                    "is kept, although Kafka and new nodes read it as an escape"
-                } else {
-                    "is read as an escape, as in Kafka"
-                };
-                merged
-                    .warnings
-                    .push(format!("{key} has a backslash that {reading}. Write \\\\ for a backslash"));
-            }
-        }
-        if merged.is_upgraded { Ok(as_before) } else { as_java }
+        let escaped_keys = settings.iter().filter(differs).map(|(key, _)| key.clone()).collect();
+        Ok(PropertiesFile { settings, literal, escaped_keys })
     }
+
+    /// Whether the settings, as an early release has read them, name a data directory that it has created.
+    fn names_early_directory(&self, file: &Overrides, above: &Overrides) -> bool {
+        let settings: Overrides = [&self.defaults, file, above].into_iter().flatten().map(cloned).collect();
+        let dirs = data_dirs(&provide(settings.clone()).unwrap_or(settings));
+        let could_start = self.file.is_some() || !self.defaults.is_empty() || !self.flags.is_empty();
+        could_start && dirs.iter().any(|dir| is_from_earlier_release(dir.as_ref()))
+    }
+}
+
+#[derive(Default)]
+struct PropertiesFile {
+    /// As Java reads them.
+    settings: Overrides,
+    /// With the backslashes that Java would not have written.
+    literal: Overrides,
+    /// The keys whose values differ between the two.
+    escaped_keys: Vec<String>,
+}
+
+/// Early releases kept backslashes and ignored Kafka's variables. A password or a listener must not change with an upgrade.
+fn refuse_changed_meaning(escaped_keys: &[String], variables: &[String]) -> Result<(), String> {
+    let (difference, remedy) = if !escaped_keys.is_empty() {
+        let remedy = "write \\\\ for each backslash that belongs to a value, and remove the others";
+        (format!("kept the backslashes in {}", escaped_keys.join(", ")), remedy.to_owned())
+    } else if !variables.is_empty() {
+        let remedy = format!("set {KAFKA_ENVIRONMENT_KEY} to true to read them, or to false to ignore them");
+        (format!("ignored {}", variables.join(", ")), remedy)
+    } else {
+        return Ok(());
+    };
+    Err(format!("The release that created this data directory {difference}, and this one does not: {remedy}"))
 }
 
 /// Returns the settings for the image's own clients.
@@ -148,13 +168,6 @@ fn run_start_script(
         return Overrides::new();
     }
     bitnami::Script { variables, file, config_dirs: &bitnami::CONFIG_DIRS, errors, warnings }.run()
-}
-
-fn ignored(names: &[String]) -> String {
-    format!(
-        "An earlier release created this node, so it ignores {}. Set {KAFKA_ENVIRONMENT_KEY} to true to read them, or to false",
-        names.join(", ")
-    )
 }
 
 /// Certificates get renewed, and only files that a key names by their location are read again.

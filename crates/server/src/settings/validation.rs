@@ -27,7 +27,7 @@ pub struct Checked {
 /// Reads and checks the settings of a node, and the files that they name.
 #[must_use]
 pub fn validate(sources: &Sources) -> Validation {
-    let Merged { settings, variables, is_upgraded, mut errors, mut warnings } = match sources.merge() {
+    let Merged { settings, variables, mut errors, mut warnings } = match sources.merge() {
         Ok(merged) => merged,
         Err(error) => return Validation { warnings: Vec::new(), outcome: Err(error) },
     };
@@ -40,7 +40,7 @@ pub fn validate(sources: &Sources) -> Validation {
         Some(dir) => warnings.push(data_dir::temporary(&dir).to_string()),
         None => {}
     }
-    let mut review = review(&settings, is_upgraded);
+    let mut review = review(&settings);
     errors.append(&mut review.errors);
     warnings.append(&mut review.warnings);
     if let Some(config) = &mut review.config {
@@ -53,9 +53,8 @@ pub fn validate(sources: &Sources) -> Validation {
         errors.extend(data_dir::other_owner(config));
         errors.extend(config.exposure_error().filter(|_| data_dir::is_new(config.log.dir.as_ref())));
         config.peers.own_subjects = peer_trust::own_subjects(config);
-        let mut refusals = refused_certificates(config);
-        peer_trust::review(config, &mut refusals, &mut warnings);
-        if is_upgraded { &mut warnings } else { &mut errors }.extend(refusals);
+        errors.extend(refused_certificates(config));
+        peer_trust::review(config, &mut errors, &mut warnings);
         let may_form = config.roles.controller
             && !config.quorum.has_peers()
             && data_dir::is_new(config.log.dir.as_ref());
@@ -211,42 +210,25 @@ mod tests {
     }
 
     #[test]
-    fn a_node_of_an_earlier_release_reads_its_settings_as_before() {
+    fn a_node_of_an_early_release_refuses_settings_whose_meaning_would_change() {
         let home = tempfile::tempdir().unwrap();
-        let (file, variables) = ("broker.rack=a\\b\ncreate.topic.policy.class.name=A", "KAFKA_NODE_ID=7");
-        assert!(validated(home.path(), file, variables, "").outcome.unwrap_err().contains("not enforced"));
         let data = home.path().join("data");
-        std::fs::create_dir(&data).unwrap();
-        for name in ["meta.properties", "ottla-format"] {
-            std::fs::write(data.join(name), "").unwrap();
-        }
-        let Validation { warnings, outcome } = validated(home.path(), file, variables, "");
-        let config = outcome.unwrap().config;
-        assert_eq!((config.node_id.0, config.rack.as_deref()), (1, Some("a\\b")));
-        assert!(
-            ["backslash", "ignores KAFKA_NODE_ID", "not enforced"]
-                .iter()
-                .zip(&warnings)
-                .all(|(text, line)| line.contains(text)),
-            "{warnings:?}"
-        );
-        assert_eq!(
-            validated(home.path(), file, variables, "ottla.kafka.environment.enable=true")
-                .outcome
-                .unwrap()
-                .config
-                .node_id
-                .0,
-            7
-        );
-
-        std::fs::remove_dir_all(&data).unwrap();
         data_dir::create(&data).unwrap();
         for name in ["meta.properties", "ottla-format"] {
             std::fs::write(data.join(name), "").unwrap();
         }
-        let config = validated(home.path(), "broker.rack=a\\b", variables, "").outcome.unwrap().config;
-        assert_eq!((config.node_id.0, config.rack.as_deref()), (7, Some("ab")));
+        let read = |file, sets| {
+            let config = validated(home.path(), file, "KAFKA_NODE_ID=7", sets).outcome?.config;
+            Ok::<_, String>(format!("{} {}", config.node_id.0, config.rack.unwrap_or_default()))
+        };
+        let (escaped, doubled) = (r"broker.rack=a\b", r"broker.rack=a\\b");
+        assert_eq!(read(escaped, "").unwrap(), "7 ab");
+
+        std::fs::remove_file(data.join("ottla-settings")).unwrap();
+        assert!(read(escaped, "").unwrap_err().contains("kept the backslashes in broker.rack"));
+        assert!(read(doubled, "").unwrap_err().contains("ignored KAFKA_NODE_ID"));
+        assert_eq!(read(doubled, "ottla.kafka.environment.enable=true").unwrap(), r"7 a\b");
+        assert_eq!(read(doubled, "ottla.kafka.environment.enable=false").unwrap(), r"1 a\b");
     }
 
     #[test]

@@ -17,7 +17,7 @@ const NAMED: &[(&str, &str, &str)] = &[
     ("sasl.mechanism.inter.broker.protocol", "crates/broker/src/metadata/topology_tests.rs", "brokers_replicate_with_a_login_that_their_controller_does_not_have"),
     ("sasl.mechanism.controller.protocol", "crates/broker/src/metadata/topology_tests.rs", "nodes_log_in_to_controllers_from_the_start"),
     ("ottla.cluster.id", "crates/broker/src/metadata/topology_tests.rs", "controllers_that_are_all_bootstrap_servers_form_one_cluster"),
-    ("ottla.kafka.environment.enable", "crates/server/src/settings/validation.rs", "a_node_of_an_earlier_release_reads_its_settings_as_before"),
+    ("ottla.kafka.environment.enable", "crates/server/src/settings/validation.rs", "a_node_of_an_early_release_refuses_settings_whose_meaning_would_change"),
     ("max.connections.per.ip", "crates/server/src/admission.rs", "bounds_hold_and_are_given_back"),
     ("ottla.audit.topic.enable", "crates/broker/src/schemas/tests.rs", "the_audit_log_goes_to_a_topic_that_clients_cannot_write"),
     ("ottla.console", "crates/cli/tests/console.rs", "a_setting_restricts_the_console"),

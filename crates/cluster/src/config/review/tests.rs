@@ -21,7 +21,7 @@ fn all_problems_are_found_at_once() {
     let file = "zookeeper.connect=z:2181 zookeeper.session.timeout.ms=1 log.dirs=a,a/ num.partitions=\"3\" num.partition=3 \
         create.topic.policy.class.name=org.example.A principal.builder.class=org.example.B ssl.client.aut=required \
         listeners=SSL://:1,SASL_PLAINTEXT://:2 confluent.support.metrics.enable=false";
-    let found = review(&settings(file), false);
+    let found = review(&settings(file));
     let errors = [
         "controller.quorum.voters replaces",
         "listed twice",
@@ -65,22 +65,19 @@ fn only_near_misses_of_security_keys_are_errors() {
 }
 
 #[test]
-fn an_upgraded_node_gets_warnings_for_new_refusals() {
+fn settings_that_would_not_protect_the_cluster_are_refused() {
     let file = settings(&format!("{THREE} {SASL} alter.config.policy.class.name=org.example.A"));
     let expected = ["not enforced", "Brokers replicate over the listener CONTROLLER instead"];
-    assert_each(&review(&file, false).errors, &expected);
-    let upgraded = review(&file, true);
-    assert_each(&upgraded.warnings, &expected);
-    assert_each(&upgraded.errors, &[]);
+    assert_each(&review(&file).errors, &expected);
 }
 
 #[test]
 fn replication_is_as_encrypted_as_the_file_says() {
     let file = "listeners=OUT://:1,CONTROLLER://:2 listener.security.protocol.map=OUT:SSL,CONTROLLER:PLAINTEXT \
         controller.quorum.voters=1@a:2,2@b:2 ssl.keystore.location=f";
-    let found = review(&settings(&format!("{file} security.inter.broker.protocol=SSL")), false);
+    let found = review(&settings(&format!("{file} security.inter.broker.protocol=SSL")));
     assert_each(&found.errors, &["names no advertised listener"]);
-    let found = review(&settings(&format!("{file} inter.broker.listener.name=OUT")), false);
+    let found = review(&settings(&format!("{file} inter.broker.listener.name=OUT")));
     assert_eq!(found.config.unwrap().peers.replication_listener(), Some("OUT"));
 }
 
@@ -90,7 +87,7 @@ fn a_jaas_file_gives_the_node_its_account() {
         inside.KafkaServer { a.ScramLoginModule required; a.PlainLoginModule required username=node password=y; };";
     let mut given = settings(&format!("{THREE} {SASL} sasl.mechanism.inter.broker.protocol=SCRAM-SHA-256"));
     given.extend(jaas_settings(&auth::jaas::JaasFile::parse(file).unwrap(), &given));
-    let found = review(&given, false);
+    let found = review(&given);
     assert_each(&[found.errors, found.warnings].concat(), &[]);
     let peers = found.config.unwrap().peers;
     assert_eq!(peers.replication_listener(), Some("INSIDE"));
@@ -100,7 +97,7 @@ fn a_jaas_file_gives_the_node_its_account() {
 #[test]
 fn replication_does_not_leave_a_listener_that_authenticates_for_one_that_does_not() {
     let secure = "listener.security.protocol.map=INSIDE:PLAINTEXT,CONTROLLER:SSL ssl.keystore.location=f ssl.client.auth=required";
-    let found = review(&settings(&format!("{THREE} {secure}")), false);
+    let found = review(&settings(&format!("{THREE} {secure}")));
     assert_each(&found.warnings, &["INSIDE does not authenticate"]);
     assert_eq!(found.config.unwrap().peers.replication_listener(), None);
 }
@@ -109,7 +106,7 @@ fn replication_does_not_leave_a_listener_that_authenticates_for_one_that_does_no
 fn a_broker_connects_to_controllers_with_the_protocol_of_their_listener() {
     let file = "process.roles=broker node.id=6 controller.quorum.voters=5@a:9093 listeners=PLAINTEXT://:9092 controller.listener.names=Q \
         listener.security.protocol.map=Q:SSL,PLAINTEXT:PLAINTEXT listener.name.q.ssl.truststore.location=ca";
-    let found = review(&settings(file), false);
+    let found = review(&settings(file));
     assert_each(&[found.errors, found.warnings].concat(), &[]);
     let NodeConfig { peers, quorum, .. } = found.config.unwrap();
     assert!(
@@ -133,7 +130,7 @@ fn a_controller_that_names_only_itself_is_alone() {
         let file = format!(
             "listeners=PLAINTEXT://:9092,CONTROLLER://{own}:9093 advertised.listeners=PLAINTEXT://kafka:9092 controller.quorum.bootstrap.servers={server}"
         );
-        let mut config = review(&settings(&file), false).config.unwrap();
+        let mut config = review(&settings(&file)).config.unwrap();
         config.quorum.forget_own_server(&config.listeners, "machine.example.org");
         assert_eq!(!config.quorum.has_peers(), is_alone, "{file}");
     }
@@ -142,17 +139,17 @@ fn a_controller_that_names_only_itself_is_alone() {
 #[test]
 fn an_advertised_host_without_listeners_gets_a_warning() {
     assert_each(
-        &review(&settings("advertised.listeners=PLAINTEXT://kafka:9092"), false).warnings,
+        &review(&settings("advertised.listeners=PLAINTEXT://kafka:9092")).warnings,
         &["listeners=PLAINTEXT://:9092"],
     );
-    assert_each(&review(&settings("advertised.listeners=PLAINTEXT://localhost:9092"), false).warnings, &[]);
+    assert_each(&review(&settings("advertised.listeners=PLAINTEXT://localhost:9092")).warnings, &[]);
 }
 
 #[test]
 fn nodes_that_the_authorizer_would_deny_get_a_warning() {
     let warns = |users: &str| {
         let authorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
-        let found = review(&settings(&format!("{THREE} {SASL} {authorizer} super.users={users}")), true);
+        let found = review(&settings(&format!("{THREE} {SASL} {authorizer} super.users={users}")));
         found.warnings.iter().any(|text| text.contains("a new cluster does not form"))
     };
     assert_eq!([warns("User:admin"), warns("User:ANONYMOUS")], [true, false]);
@@ -160,17 +157,17 @@ fn nodes_that_the_authorizer_would_deny_get_a_warning() {
 
 #[test]
 fn a_member_of_a_cluster_without_an_id_gets_a_warning() {
-    assert_each(&review(&settings(THREE), false).warnings, &[]);
-    assert_each(&review(&settings(&THREE.replace("node.id=1", "")), false).warnings, &["node.id is not set"]);
+    assert_each(&review(&settings(THREE)).warnings, &[]);
+    assert_each(&review(&settings(&THREE.replace("node.id=1", ""))).warnings, &["node.id is not set"]);
 }
 
 #[test]
 fn the_inter_broker_settings_of_a_dedicated_controller_count_unless_they_need_tls() {
     let file = "node.id=1 process.roles=controller listeners=CONTROLLER://:9093 inter.broker.listener.name=INSIDE \
         listener.security.protocol.map=CONTROLLER:PLAINTEXT,INSIDE:";
-    assert_each(&review(&settings(&format!("{file}PLAINTEXT")), false).warnings, &[]);
+    assert_each(&review(&settings(&format!("{file}PLAINTEXT"))).warnings, &[]);
     assert_each(
-        &review(&settings(&format!("{file}SSL")), false).warnings,
+        &review(&settings(&format!("{file}SSL"))).warnings,
         &["inter.broker.listener.name has no effect"],
     );
 }
