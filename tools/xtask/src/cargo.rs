@@ -21,6 +21,8 @@ pub(crate) enum Stage {
     Worker,
     /// Also all tests.
     Tests,
+    /// Also [`WITH_KERBEROS`].
+    Kerberos,
 }
 
 /// Runs a Cargo command on the shared build. Its arguments are separated by spaces.
@@ -34,11 +36,12 @@ pub(crate) fn build(stage: Stage) -> Result<(), String> {
         Stage::Broker => in_workspace("build", "--examples --bin=ottla --bin=ottla-script --bin=ottla-sim"),
         Stage::Worker => in_workspace("build", "--examples --bins"),
         Stage::Tests => in_workspace("build", "--examples --bins --tests").and_then(|()| list_tests()),
+        Stage::Kerberos => build(Stage::Tests).and_then(|()| build_with_kerberos()),
     }
 }
 
-/// Builds [`WITH_KERBEROS`]. It shares all intermediate files with the other build, whose programs it leaves alone.
-pub(crate) fn build_with_kerberos() -> Result<(), String> {
+/// Shares all intermediate files with the other build, whose programs it leaves alone.
+fn build_with_kerberos() -> Result<(), String> {
     let directories = "--target-dir=target/gssapi --config=build.build-dir='target'";
     // The example selects the development dependencies.
     in_workspace("build", &format!("--bin=ottla --example=orders --features=ottla-cli/gssapi {directories}"))

@@ -33,7 +33,7 @@ pub(super) enum Queue {
     First,
     /// Sessions must not expire and Kafka must not lag, so only work of a low priority runs beside these.
     Deadlines,
-    /// Mostly idle. They follow the previous queue, two at a time.
+    /// Mostly idle. They follow the previous queue, two at a time, so the longest should come first.
     Waiting,
     /// At the lowest priority, so without real nodes under deadlines.
     Computing,
@@ -65,11 +65,38 @@ pub(super) const LANES: &[Lane] = &[
     Lane {
         name: "clients",
         what: "real clients, content checked",
-        needs: "procps gssapi kerberos openssl go kcat java python node",
+        needs: "cargo-nextest procps gssapi kerberos openssl go kcat java python node",
         minutes: 6,
-        stage: Some(Stage::Broker),
+        stage: Some(Stage::Kerberos),
         queue: Queue::Deadlines,
         run: clients::run,
+    },
+    Lane {
+        name: "replication",
+        what: "replications of PostgreSQL as an operator runs them, up to the cut-over",
+        needs: "procps python openssl postgres pgbouncer",
+        minutes: 7,
+        stage: Some(Stage::Worker),
+        queue: Queue::Waiting,
+        run: sql::operate_replications,
+    },
+    Lane {
+        name: "kafka",
+        what: "our command line and our Rust client against Apache Kafka",
+        needs: "cargo-nextest java",
+        minutes: 4,
+        stage: Some(Stage::Tests),
+        queue: Queue::Waiting,
+        run: clients::against_kafka,
+    },
+    Lane {
+        name: "sql",
+        what: "jobs and connectors beside PostgreSQL and DuckDB",
+        needs: "cargo-nextest procps python openssl postgres pgbouncer",
+        minutes: 4,
+        stage: Some(Stage::Tests),
+        queue: Queue::Waiting,
+        run: sql::lane,
     },
     Lane {
         name: "mirrors",
@@ -133,24 +160,6 @@ pub(super) const LANES: &[Lane] = &[
         stage: Some(Stage::Broker),
         queue: Queue::Waiting,
         run: differential::against_recording,
-    },
-    Lane {
-        name: "kafka",
-        what: "our command line and our Rust client against Apache Kafka",
-        needs: "cargo-nextest java",
-        minutes: 2,
-        stage: Some(Stage::Tests),
-        queue: Queue::Deadlines,
-        run: clients::against_kafka,
-    },
-    Lane {
-        name: "sql",
-        what: "jobs and connectors beside PostgreSQL and DuckDB",
-        needs: "cargo-nextest procps python openssl postgres pgbouncer",
-        minutes: 5,
-        stage: Some(Stage::Tests),
-        queue: Queue::Waiting,
-        run: sql::lane,
     },
     Lane {
         name: "uses",

@@ -32,7 +32,7 @@ struct Campaign {
 
 const CAMPAIGNS: [Campaign; 3] = [
     Campaign { nodes: "1", seeds: "200", until: "40", requires_all: true },
-    Campaign { nodes: "3", seeds: "60", until: "50", requires_all: true },
+    Campaign { nodes: "3", seeds: "115", until: "50", requires_all: true },
     Campaign { nodes: "5", seeds: "6", until: "10", requires_all: false },
 ];
 

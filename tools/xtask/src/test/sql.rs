@@ -6,9 +6,13 @@ use crate::shell::{root, run};
 
 pub(super) fn lane() -> Result<(), String> {
     with_postgres("cli")?;
-    python(&["unittest", "test_replication", "test_cutover", "test_access"])?;
     python(&["lives"])?;
     python(&["differential", "--rounds=3"])
+}
+
+/// Lane `replication`.
+pub(super) fn operate_replications() -> Result<(), String> {
+    python(&["unittest", "test_replication", "test_cutover", "test_access"])
 }
 
 /// Compares replications with native subscriptions, and runs the scenarios that need servers of their own.

@@ -32,7 +32,6 @@ const RUST_CLIENT_SETTINGS: &str =
     include_str!("../../../../../crates/cli/tests/rust_client/broker.properties");
 
 pub(super) fn run() -> Result<(), String> {
-    crate::cargo::build_with_kerberos()?;
     let go = go_programs()?;
     let node = Node::start("clients")?;
     own_examples(&node)?;
