@@ -3,7 +3,7 @@
 extern crate std;
 
 /// `least` rounds, or as many times more as `FUZZ_FACTOR` in the environment says: the lane `fuzz` runs the same
-/// tests as the lane `unit`, only longer.
+/// tests as `cargo test`, only longer.
 ///
 /// # Panics
 /// If the factor is no number.
