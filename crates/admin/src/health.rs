@@ -6,7 +6,7 @@ use client::core::{PartitionMetadata, Target};
 use client::{
     Admin, CallError, ClusterDescription, ErrorCode, QuorumDescription, TopicDescription, Transport,
 };
-use cluster::tier::Coverage;
+use cluster::tier::{CheckAge, Coverage};
 use std::collections::{BTreeMap, BTreeSet};
 use wire::describe_health::{DescribeHealthRequest, DescribeHealthResponse, DescribedFinding};
 
@@ -137,11 +137,14 @@ pub(crate) async fn ask(admin: &Admin, broker: i32, target: Target) -> Described
         response = send().await;
     }
     let allowed = response.as_ref().ok().filter(|response| response.error_code == 0);
-    let relayed = allowed.and_then(|response| NodeFinding::from_tags(&response.unknown_tags));
+    let relayed = allowed.and_then(|response| NodeFinding::decode_all(response.cluster_findings.as_ref()?));
     let finding =
         |it: NodeFinding| Severity::of(it.is_fault).finding(&it.check, it.what, it.remedy).of(it.node.0);
     Described {
-        tier_coverage: allowed.and_then(|response| Coverage::of(&response.unknown_tags)),
+        tier_coverage: allowed.and_then(|response| {
+            let age = |field: &Option<_>| field.clone().map(CheckAge::decode);
+            Some(Coverage { sweep: age(&response.sweep_age)?, scrub: age(&response.scrub_age)? })
+        }),
         is_unsupported: matches!(response, Err(CallError::UnsupportedVersion { .. })),
         report: report_of(broker, response),
         relayed: relayed.map(|all| all.into_iter().map(finding).collect()),

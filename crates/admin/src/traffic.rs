@@ -12,18 +12,19 @@ use wire::elect_leaders::ElectLeadersRequest;
 pub async fn balance(admin: &Admin, options: Options) -> Result<Plan, String> {
     let request = ElectLeadersRequest {
         topic_partitions: Some(Vec::new()),
-        unknown_tags: options.to_tags(),
+        balance_by_traffic: Some(options.encode()),
         ..Default::default()
     };
     let response = admin.call(Target::Controller, 2..=2, request).await.map_err(|error| error.to_string())?;
-    Plan::from_tags(&response.unknown_tags).unwrap_or_else(|| {
-        let code = ErrorCode::from_code(response.error_code);
-        Err(if code == ErrorCode::None {
-            "the controller does not balance by traffic: upgrade all nodes".into()
-        } else if code == ErrorCode::ClusterAuthorizationFailed {
+    if let Some(plan) = response.traffic_plan {
+        return Plan::decode(plan).map_err(|error| error.to_string());
+    }
+    Err(match (response.traffic_refusal, ErrorCode::from_code(response.error_code)) {
+        (Some(cause), _) => String::from_utf8_lossy(&cause).into(),
+        (None, ErrorCode::None) => "the controller does not balance by traffic: upgrade all nodes".into(),
+        (None, ErrorCode::ClusterAuthorizationFailed) => {
             "balancing needs the permission Alter on the cluster".into()
-        } else {
-            code.message().into()
-        })
+        }
+        (None, code) => code.message().into(),
     })
 }

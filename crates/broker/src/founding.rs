@@ -11,8 +11,9 @@ use crate::node::identity::{Address, Identity};
 use crate::node::logins::NodeLogins;
 use crate::node::raft_store::charter::{self, CharterFile};
 use crate::node::raft_store::{StoreError, become_founder, become_member, check_never_member, has_log};
-use crate::peer::{LinkEvent, Links, PeerIdentity, forming_to_wire, tags};
+use crate::peer::{LinkEvent, Links, PeerIdentity, forming_to_wire};
 use base::{BrokerId, Instant, Now, Rng, Span, Uuid, hit};
+use bytes::Bytes;
 use callers::Callers;
 use cluster::config::QuorumConfig;
 use quorum::RaftId;
@@ -22,6 +23,7 @@ use seglog::text::DirIdentity;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use wire::Message as _;
+use wire::peer_hello::PeerHelloRequest;
 use wire::peer_join::{PeerJoinRequest, PeerJoinResponse};
 
 /// How often requests are sent again to nodes that have not responded.
@@ -217,7 +219,10 @@ impl Founding {
         fx.wake(self.next_round);
         for (to, due) in self.foreign.iter_mut().filter(|(_, due)| **due <= now.mono) {
             *due = now.mono + REMINDER;
-            self.links.send_hello_with(*to, tags::of_expected_cluster(self.cluster_name.as_deref()), fx);
+            let expected_cluster = self.cluster_name.clone().map(Into::into);
+            let hello =
+                PeerHelloRequest { probe: Some(Bytes::new()), expected_cluster, ..Default::default() };
+            self.links.send_hello_with(*to, hello, fx);
         }
         match &mut self.mode {
             Mode::Form(forming) => {

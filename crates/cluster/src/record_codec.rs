@@ -30,15 +30,6 @@ use wire::stored::metadata::{
 };
 use wire::{DecodeError, EncodeError, Reader, Writer};
 
-/// The tag in a TopicRecord with the id of the deleted topic that it restores.
-const RESTORED_FROM: u32 = 10_001;
-/// The tag in a PartitionRecord with its [`Preference`] as one byte, unless that is the default.
-const PREFERENCE: u32 = 10_001;
-/// The tag in a PartitionRecord with the leader epoch of its last unclean election.
-const UNCLEAN_EPOCH: u32 = 10_002;
-/// The tag in a NoOpRecord with a [`TierRecord`]. Earlier releases stop at a NoOpRecord.
-const TIER: u32 = 10_001;
-
 /// Why an entry of the metadata log cannot be applied.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RecordError {
@@ -170,28 +161,22 @@ fn topic_to_wire(
     factor_source: FactorSource,
     restored_from: Option<TopicId>,
 ) -> TopicRecord {
-    let mut record = TopicRecord {
+    TopicRecord {
         name: name.into(),
         topic_id: id.0,
         implicit_factor: factor_source.is_implicit(),
         has_default_of_three: factor_source == FactorSource::Default,
+        restored_from: restored_from.map_or(base::Uuid::ZERO, |deleted| deleted.0),
         ..Default::default()
-    };
-    if let Some(deleted) = restored_from {
-        record.unknown_tags.insert(RESTORED_FROM, Bytes::copy_from_slice(&deleted.0.0));
     }
-    record
 }
 
 fn tier_to_wire(record: &TierRecord) -> NoOpRecord {
-    let mut carrier = NoOpRecord::default();
-    carrier.unknown_tags.insert(TIER, record.encoded());
-    carrier
+    NoOpRecord { tier: Some(record.encoded()), ..Default::default() }
 }
 
-fn tier_from_wire(carrier: &NoOpRecord) -> Result<Record, RecordError> {
-    let content = crate::traffic::tagged(&carrier.unknown_tags, TIER).map(Bytes::copy_from_slice);
-    content.and_then(TierRecord::decoded).map(Record::Tier).ok_or(RecordError::Unsupported("NoOpRecord"))
+fn tier_from_wire(carrier: NoOpRecord) -> Result<Record, RecordError> {
+    carrier.tier.and_then(TierRecord::decoded).map(Record::Tier).ok_or(RecordError::Unsupported("NoOpRecord"))
 }
 
 fn token_to_wire(token: &DelegationToken) -> DelegationTokenRecord {
@@ -235,15 +220,9 @@ fn entity_part_to_wire((kind, name): (&str, Option<&str>)) -> EntityData {
 
 fn partition_to_wire(topic: TopicId, index: PartitionIndex, state: &PartitionState) -> PartitionRecord {
     let ids = |brokers: &[BrokerId]| brokers.iter().map(|id| id.0).collect();
-    let mut unknown_tags = wire::UnknownTags::default();
-    if state.preference != Preference::Count {
-        unknown_tags.insert(PREFERENCE, Bytes::copy_from_slice(&[state.preference as u8]));
-    }
-    if state.unclean_epoch.0 > 0 {
-        unknown_tags.insert(UNCLEAN_EPOCH, Bytes::copy_from_slice(&state.unclean_epoch.0.to_be_bytes()));
-    }
     PartitionRecord {
-        unknown_tags,
+        preference: state.preference as i8,
+        unclean_epoch: state.unclean_epoch.0.max(0),
         partition_id: index.0,
         topic_id: topic.0,
         replicas: ids(&state.replicas),
@@ -275,7 +254,7 @@ fn registration_to_wire(registration: &Registration) -> RegisterBrokerRecord {
         fenced: registration.fenced,
         log_dirs: registration.directories.clone(),
         peer_listener: registration.peer_listener.as_str().into(),
-        unknown_tags: RegisteredSettings::to_tags(registration.settings.as_ref()),
+        settings: registration.settings.as_ref().and_then(RegisteredSettings::encode),
         ..Default::default()
     }
 }
@@ -290,9 +269,7 @@ fn from_wire(record: MetadataRecord) -> Result<Record, RecordError> {
                 (true, true) => FactorSource::Default,
                 (true, false) => FactorSource::FormerDefault,
             },
-            restored_from: r.unknown_tags.as_slice().iter().find_map(|(tag, id)| {
-                Some(TopicId(base::Uuid(id[..].try_into().ok().filter(|_| *tag == RESTORED_FROM)?)))
-            }),
+            restored_from: (!r.restored_from.is_zero()).then_some(TopicId(r.restored_from)),
         },
         MetadataRecord::Partition(r) => partition_from_wire(r)?,
         MetadataRecord::RemoveTopic(r) => Record::RemoveTopic { id: TopicId(r.topic_id) },
@@ -330,7 +307,7 @@ fn from_wire(record: MetadataRecord) -> Result<Record, RecordError> {
         MetadataRecord::BeginTransaction(_) => Record::Begin,
         MetadataRecord::EndTransaction(_) => Record::End,
         MetadataRecord::AbortTransaction(_) => Record::Abort,
-        MetadataRecord::NoOp(r) => tier_from_wire(&r)?,
+        MetadataRecord::NoOp(r) => tier_from_wire(r)?,
         MetadataRecord::PartitionChange(_)
         | MetadataRecord::BrokerRegistrationChange(_)
         | MetadataRecord::RegisterController(_)
@@ -343,11 +320,9 @@ fn partition_from_wire(r: PartitionRecord) -> Result<Record, RecordError> {
     if r.replicas.is_empty() || r.partition_id < 0 {
         return Err(RecordError::Invalid("a partition without number or replicas"));
     }
-    let is_stored =
-        |it: &Preference| crate::traffic::tagged(&r.unknown_tags, PREFERENCE) == Some(&[*it as u8]);
-    let unclean = crate::traffic::tagged(&r.unknown_tags, UNCLEAN_EPOCH).and_then(<[u8]>::first_chunk);
+    let is_stored = |it: &Preference| r.preference == *it as i8;
     let state = PartitionState {
-        unclean_epoch: LeaderEpoch(unclean.copied().map_or(0, i32::from_be_bytes)),
+        unclean_epoch: LeaderEpoch(r.unclean_epoch),
         preference: [Preference::Manual, Preference::Traffic].into_iter().find(is_stored).unwrap_or_default(),
         replicas: ids(r.replicas),
         adding: ids(r.adding_replicas),
@@ -443,7 +418,7 @@ fn registration_from_wire(r: RegisterBrokerRecord) -> Registration {
         peer_listener: r.peer_listener.to_string(),
         rack: r.rack.as_ref().map(ToString::to_string),
         directories: r.log_dirs,
-        settings: RegisteredSettings::from_tags(&r.unknown_tags),
+        settings: r.settings.clone().and_then(RegisteredSettings::decode),
         fenced: r.fenced,
     }
 }

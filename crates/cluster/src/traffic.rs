@@ -1,14 +1,14 @@
 //! What brokers report of their traffic, and the request and the result of balancing leaders by it.
 //!
-//! Request and result are tagged fields of an ElectLeaders request without partitions, which Kafka and earlier
-//! releases answer without any effect. All rates are bytes per second from producers and to consumers.
+//! Request and result are tagged fields of an ElectLeaders request without partitions, which Kafka answers
+//! without any effect. All rates are bytes per second from producers and to consumers.
 
 use alloc::string::String;
 use alloc::vec::Vec;
 use base::{BrokerId, PartitionIndex, TopicId};
 use bytes::Bytes;
 use core::cmp::Reverse;
-use wire::{Reader, UnknownTags, Writer};
+use wire::{Reader, Writer};
 
 /// The `ottla.version` from which partitions store the origin of their preferred leader.
 pub const TRAFFIC_LEVEL: i16 = 11;
@@ -16,13 +16,6 @@ pub const TRAFFIC_LEVEL: i16 = 11;
 pub const BUSIEST_MAX: usize = 128;
 /// A partition below this rate is not worth a leader change.
 const BUSY_FROM: u64 = 256;
-
-/// In an ElectLeaders request the options, and in its response the plan.
-const BALANCE: u32 = 10_001;
-/// In the response: why there is no plan, as text.
-const REFUSAL: u32 = 10_002;
-/// In DescribeLogDirs: in the request, the response, and each partition that is being read.
-const READ_RATE: u32 = 10_001;
 
 /// A partition.
 pub type Key = (TopicId, PartitionIndex);
@@ -86,16 +79,16 @@ impl Traffic {
 }
 
 impl Options {
-    /// The tagged fields of the request.
+    /// The field `BalanceByTraffic` of the request.
     #[must_use]
-    pub fn to_tags(self) -> UnknownTags {
-        only(BALANCE, &[self.is_dry_run.into(), self.includes_manual.into()])
+    pub fn encode(self) -> Bytes {
+        Bytes::copy_from_slice(&[self.is_dry_run.into(), self.includes_manual.into()])
     }
 
-    /// `None` for an ordinary election.
+    /// The reverse of [`Self::encode`].
     #[must_use]
-    pub fn from_tags(tags: &UnknownTags) -> Option<Self> {
-        let [is_dry_run, includes_manual] = tagged(tags, BALANCE)?.first_chunk()?.map(|byte| byte != 0);
+    pub fn decode(bytes: &[u8]) -> Option<Self> {
+        let [is_dry_run, includes_manual] = bytes.first_chunk()?.map(|byte| byte != 0);
         Some(Self { is_dry_run, includes_manual })
     }
 }
@@ -107,41 +100,31 @@ impl Plan {
         [0, 1].map(|when| self.brokers.iter().map(|(_, rates)| rates[when]).max().unwrap_or(0))
     }
 
-    /// The tagged fields of the response.
+    /// The field `TrafficPlan` of the response.
     #[must_use]
-    pub fn to_tags(outcome: Result<&Self, &str>) -> UnknownTags {
-        let plan = match outcome {
-            Ok(plan) => plan,
-            Err(cause) => return only(REFUSAL, cause.as_bytes()),
-        };
-        let mut w = Writer::with_capacity(64 * plan.moves.len());
+    pub fn encode(&self) -> Option<Bytes> {
+        let mut w = Writer::with_capacity(64 * self.moves.len());
         let [brokers, moves] =
-            [plan.brokers.len(), plan.moves.len()].map(|it| u32::try_from(it).unwrap_or(0));
-        [plan.manual, plan.immovable, brokers, moves].into_iter().for_each(|count| w.uvarint(count));
-        for (id, rates) in &plan.brokers {
+            [self.brokers.len(), self.moves.len()].map(|it| u32::try_from(it).unwrap_or(0));
+        [self.manual, self.immovable, brokers, moves].into_iter().for_each(|count| w.uvarint(count));
+        for (id, rates) in &self.brokers {
             w.i32(id.0);
             rates.iter().for_each(|rate| w.i64(rate.cast_signed()));
         }
-        for LeaderMove { topic, index, from, to, rate } in &plan.moves {
+        for LeaderMove { topic, index, from, to, rate } in &self.moves {
             w.string(true, &topic.as_str().into());
             [index.0, from.0, to.0].into_iter().for_each(|number| w.i32(number));
             w.i64(rate.cast_signed());
         }
-        w.finish().map(|encoded| only(BALANCE, &encoded.bytes)).unwrap_or_default()
+        w.finish().ok().map(|encoded| encoded.bytes)
     }
 
-    /// `None` from a controller that does not balance by traffic.
-    #[must_use]
-    pub fn from_tags(tags: &UnknownTags) -> Option<Result<Self, String>> {
-        match tagged(tags, REFUSAL) {
-            Some(cause) => Some(Err(String::from_utf8_lossy(cause).into())),
-            None => {
-                Self::decode(&mut Reader::new(Bytes::copy_from_slice(tagged(tags, BALANCE)?))).ok().map(Ok)
-            }
-        }
-    }
-
-    fn decode(r: &mut Reader) -> Result<Self, wire::DecodeError> {
+    /// The reverse of [`Self::encode`].
+    ///
+    /// # Errors
+    /// If the bytes are no plan.
+    pub fn decode(bytes: Bytes) -> Result<Self, wire::DecodeError> {
+        let r = &mut Reader::new(bytes);
         let mut plan = Self { manual: r.uvarint()?, immovable: r.uvarint()?, ..Self::default() };
         let (brokers, moves) = (r.uvarint()?, r.uvarint()?);
         for _ in 0..brokers {
@@ -158,26 +141,4 @@ impl Plan {
         }
         Ok(plan)
     }
-}
-
-/// The tagged field of DescribeLogDirs with the rate of a replica's consumers. In a request, any rate asks for them.
-#[must_use]
-pub fn read_rate_to_tags(rate: u64) -> UnknownTags {
-    only(READ_RATE, &rate.to_be_bytes())
-}
-
-/// `None` if the field is missing.
-#[must_use]
-pub fn read_rate_from_tags(tags: &UnknownTags) -> Option<u64> {
-    Some(u64::from_be_bytes(*tagged(tags, READ_RATE)?.first_chunk()?))
-}
-
-pub(crate) fn tagged(tags: &UnknownTags, wanted: u32) -> Option<&[u8]> {
-    tags.as_slice().iter().find(|(tag, _)| *tag == wanted).map(|(_, content)| &content[..])
-}
-
-fn only(tag: u32, content: &[u8]) -> UnknownTags {
-    let mut tags = UnknownTags::default();
-    tags.insert(tag, Bytes::copy_from_slice(content));
-    tags
 }

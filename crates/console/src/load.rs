@@ -5,8 +5,7 @@ use crate::session::{Missing, Session};
 use admin::lag::offset_requests;
 use base::{BrokerId, Instant, PartitionIndex, Span, TopicId};
 use cluster::Topic;
-use cluster::tier::TierUsage;
-use cluster::traffic::{read_rate_from_tags, read_rate_to_tags};
+use cluster::tier::{Field as _, TierUsage};
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
 use std::sync::Arc;
@@ -249,12 +248,13 @@ impl<C: Cluster> Session<C> {
         // One broker at a time, because each response lists all of its replicas.
         let mut without_rates = brokers.len();
         for id in brokers {
-            let mut request = DescribeLogDirsRequest { topics: None, unknown_tags: read_rate_to_tags(0) };
-            TierUsage::request(&mut request.unknown_tags);
+            let tier_usage = Some(bytes::Bytes::new());
+            let request =
+                DescribeLogDirsRequest { topics: None, read_rate: 0, tier_usage, ..Default::default() };
             for (_, response) in self.read_all(vec![(id, request)], &mut missing).await {
                 disks.extend(disk(&response).map(|disk| (id, disk)));
                 draft.add_sizes(id, &response);
-                without_rates -= usize::from(read_rate_from_tags(&response.unknown_tags).is_some());
+                without_rates -= usize::from(response.read_rate >= 0);
             }
         }
         let read = (without_rates == 0).then(|| Arc::new(std::mem::take(&mut draft.read)));
@@ -318,7 +318,7 @@ impl<'a> Draft<'a> {
         for topic in response.results.iter().flat_map(|directory| &directory.topics) {
             let Some(place) = self.find(&topic.name) else { continue };
             for partition in topic.partitions.iter().filter(|partition| !partition.is_future_key) {
-                if let Some(rate) = read_rate_from_tags(&partition.unknown_tags) {
+                if let Ok(rate @ 1..) = u64::try_from(partition.read_rate) {
                     *self.read.entry(self.topics[place].id).or_default() += rate;
                 }
                 let state = self.topics[place].partition(PartitionIndex(partition.partition_index));
@@ -327,7 +327,8 @@ impl<'a> Draft<'a> {
                 {
                     stored.bytes = partition.partition_size;
                     let key = (self.topics[place].id, partition.partition_index);
-                    self.tiers.extend(TierUsage::of(&partition.unknown_tags).map(|tier| (key, tier)));
+                    let tier = partition.tier_usage.clone().and_then(TierUsage::decoded);
+                    self.tiers.extend(tier.map(|tier| (key, tier)));
                 }
             }
         }

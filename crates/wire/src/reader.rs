@@ -197,6 +197,11 @@ impl Reader {
         self.take(length).map(Some)
     }
 
+    /// The rest of a tagged field.
+    pub(crate) fn opaque(&mut self) -> Result<Bytes, DecodeError> {
+        self.take(self.remaining())
+    }
+
     /// Record batches or null, not looked into; null is refused unless `nullable`.
     ///
     /// # Errors

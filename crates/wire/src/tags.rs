@@ -1,5 +1,6 @@
 //! Tagged fields that this build has no name for (KIP-482): kept, and written again as they came.
 
+use crate::fetch::FetchPartition;
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 use bytes::Bytes;
@@ -8,6 +9,14 @@ use bytes::Bytes;
 #[derive(Clone, Debug, Default, PartialEq)]
 #[expect(clippy::box_collection, reason = "the box keeps an empty list at one word")]
 pub struct UnknownTags(Option<Box<Vec<(u32, Bytes)>>>);
+
+impl FetchPartition {
+    /// A copy that a fetch session can store. Unknown tagged fields would keep the whole request in memory.
+    #[must_use]
+    pub fn detached(self) -> Self {
+        Self { unknown_tags: UnknownTags::default(), ..self }
+    }
+}
 
 impl UnknownTags {
     /// How many fields there are.

@@ -137,9 +137,14 @@ fn field(words: &[&str]) -> Result<Field, String> {
         default: None,
         ignorable: false,
         legacy: false,
+        opaque: *ty == "opaque",
         fields: Vec::new(),
     };
     attributes(rest, &mut field)?;
+    if field.opaque {
+        field.tag.ok_or("an opaque field needs a tag")?;
+        (field.nullable, field.default) = (Some(versions), Some("null".to_owned()));
+    }
     Ok(field)
 }
 
@@ -206,7 +211,7 @@ fn parse_type(word: &str) -> Result<Type, String> {
         "float64" => Type::Fixed(Fixed::Float64),
         "uuid" => Type::Fixed(Fixed::Uuid),
         "string" => Type::String,
-        "bytes" => Type::Bytes,
+        "bytes" | "opaque" => Type::Bytes,
         "records" => Type::Records,
         name if name.starts_with(|c: char| c.is_ascii_uppercase()) => Type::Struct(name.to_owned()),
         other => return Err(format!("`{other}` is no type")),

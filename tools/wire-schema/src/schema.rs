@@ -83,6 +83,8 @@ pub struct Field {
     pub ignorable: bool,
     /// Written with fixed-width lengths in flexible versions too.
     pub legacy: bool,
+    /// The bytes are the whole content of a tagged field, without a length. Null means that the tag is absent.
+    pub opaque: bool,
     /// The fields of the struct that this field defines on the spot.
     pub fields: Vec<Field>,
 }

@@ -235,6 +235,9 @@ fn check_file(file: &Path, wrong: &mut Vec<String>) {
     if !test && !first.starts_with("//!") {
         wrong.push(format!("{shown} does not begin with what it is for (//!)"));
     }
+    if shown.starts_with("crates/") && !shown.starts_with("crates/wire/") && text.contains("unknown_tags") {
+        wrong.push(format!("{shown} uses an undeclared tagged field: declare it in crates/wire/schema"));
+    }
     if let Some(word) = FORBIDDEN.iter().find(|word| text.contains(**word))
         && !shown.ends_with("tools/xtask/src/tidy.rs")
     {

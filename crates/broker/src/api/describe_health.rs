@@ -26,14 +26,13 @@ impl OnView for DescribeHealth {
             Err(code) => (code.code(), Vec::new()),
         };
         let of_cluster = cx.health.findings_of_cluster(cx.view.node.config.node_id);
-        let mut unknown_tags = NodeFinding::to_tags(if error_code == 0 { &of_cluster } else { &[] });
-        if let Some(coverage) = cx.health.tier_coverage().filter(|_| error_code == 0) {
-            coverage.add_to(&mut unknown_tags);
-        }
+        let coverage = cx.health.tier_coverage().filter(|_| error_code == 0);
         Handled::Response(DescribeHealthResponse {
             error_code,
             findings,
-            unknown_tags,
+            cluster_findings: Some(NodeFinding::encode_all(if error_code == 0 { &of_cluster } else { &[] })),
+            sweep_age: coverage.map(|coverage| coverage.sweep.encode()),
+            scrub_age: coverage.map(|coverage| coverage.scrub.encode()),
             ..DescribeHealthResponse::default()
         })
     }

@@ -2,8 +2,7 @@
 
 use super::{Api, Handled, Need, OnView, Operation, ResourceType, ViewContext};
 use crate::node::directories::Directory;
-use cluster::tier::TierUsage;
-use cluster::traffic::{read_rate_from_tags, read_rate_to_tags};
+use cluster::tier::Field as _;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use wire::ErrorCode;
@@ -36,9 +35,7 @@ impl OnView for DescribeLogDirs {
         Handled::Response(DescribeLogDirsResponse {
             results: results.collect(),
             // Without it, a partition without a rate would not be known to be idle.
-            unknown_tags: read_rate_from_tags(&request.unknown_tags)
-                .map(read_rate_to_tags)
-                .unwrap_or_default(),
+            read_rate: request.read_rate,
             ..DescribeLogDirsResponse::default()
         })
     }
@@ -65,13 +62,11 @@ fn result(
         };
         if Arc::ptr_eq(&replica.dir(), dir) {
             partition.partition_size = bytes(replica.size_bytes());
-            let rate = read_rate_from_tags(&request.unknown_tags).map(|_| replica.meter.read_rate(cx.now));
-            partition.unknown_tags = rate.filter(|rate| *rate > 0).map(read_rate_to_tags).unwrap_or_default();
-            if let Some(tier) =
-                replica.tier_metrics().filter(|_| TierUsage::is_requested(&request.unknown_tags))
-            {
-                tier.add_to(&mut partition.unknown_tags);
+            if request.read_rate >= 0 {
+                partition.read_rate = bytes(replica.meter.read_rate(cx.now));
             }
+            let tier = request.tier_usage.as_ref().and_then(|_| replica.tier_metrics());
+            partition.tier_usage = tier.map(|usage| usage.encoded());
         } else if cx.directories.target(*key) == Some(id) {
             let ((size, reached), (start, end)) = (cx.directories.copied(*key), replica.local_extent());
             (partition.partition_size, partition.offset_lag, partition.is_future_key) =

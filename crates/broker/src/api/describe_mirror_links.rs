@@ -90,7 +90,7 @@ fn described(name: &str, state: LinkState) -> DescribedMirrorLink {
         ..DescribedMirrorLink::default()
     };
     for (kind, notes) in state.notes {
-        kind.write(&notes.into_iter().map(conflict).collect::<Vec<_>>(), &mut link);
+        kind.field(&mut link).extend(notes.into_iter().map(conflict));
     }
     link
 }

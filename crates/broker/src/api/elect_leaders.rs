@@ -31,7 +31,7 @@ impl Api for ElectLeaders {
 
 impl OnController for ElectLeaders {
     fn command(_: &ViewContext<'_>, request: ElectLeadersRequest) -> Handled<ResponseOf<Self>> {
-        if let Some(options) = Options::from_tags(&request.unknown_tags) {
+        if let Some(options) = request.balance_by_traffic.as_deref().and_then(Options::decode) {
             return Handled::Command(Command::BalanceTraffic(options));
         }
         let election = match request.election_type {
@@ -51,8 +51,12 @@ impl OnController for ElectLeaders {
 
     fn response(cx: &ViewContext<'_>, request: ElectLeadersRequest, reply: Reply) -> ElectLeadersResponse {
         if let Reply::TrafficPlan(plan) = &reply {
-            let unknown_tags = Plan::to_tags(plan.as_ref().map_err(|refusal| refusal.message.as_str()));
-            return ElectLeadersResponse { error_code: outcome(plan).0, unknown_tags, ..Default::default() };
+            return ElectLeadersResponse {
+                error_code: outcome(plan).0,
+                traffic_plan: plan.as_ref().ok().and_then(Plan::encode),
+                traffic_refusal: plan.as_ref().err().map(|refusal| refusal.message.clone().into()),
+                ..Default::default()
+            };
         }
         let Reply::Elected(outcomes) = reply else {
             return refused(request, super::refusal_code(&reply));

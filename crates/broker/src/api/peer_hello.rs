@@ -7,15 +7,17 @@ use crate::node::caller::{Caller, Principal};
 use crate::node::effects::Effects;
 use crate::node::identity::{Address, Identity};
 use crate::node::refusals::Joiner;
-use crate::node::report::Report;
+use crate::node::report::{ProbeSize, Report};
 use crate::node::request::{EncodedFrame, RawRequest};
-use crate::peer::tags::{self, ProbeSize};
 use crate::reactor::Reactor;
 use base::{BrokerId, Now, Uuid, hit, planted};
 use cluster::config::{INTER_BROKER_LEVEL, Route};
 use cluster::controller::OTTLA_VERSION;
+use wire::ErrorCode;
 use wire::peer_hello::{PeerApi, PeerHelloRequest, PeerHelloResponse};
-use wire::{ErrorCode, UnknownTags};
+
+/// A longer cluster id of a refused node is cut off in findings.
+const CLUSTER_NAME_CHARS_MAX: usize = 255;
 
 pub(super) struct PeerHello;
 
@@ -48,8 +50,8 @@ pub(super) fn handle(
     let is_other = !request.cluster_id.is_zero() && request.cluster_id != own && !planted!(E12);
     let (route, takes_quorum) =
         node.config.peers.accepted_on(&raw.caller.listener).unwrap_or((Route::Own, false));
-    let is_probe = tags::is_probe(&request.unknown_tags);
-    let report = tags::report(&request.unknown_tags);
+    let is_probe = request.probe.is_some();
+    let report = request.health_report.as_deref().and_then(Report::decode);
     let is_for_quorum = takes_quorum && (request.is_controller || node.config.roles.controller);
     let standing = standing(reactor, &raw.caller, route, is_for_quorum);
     let response = if let Err(message) = standing {
@@ -87,14 +89,19 @@ pub(super) fn handle(
             reactor.peer_hello(raw.token.conn, identity, (takes_quorum && !is_probe, replicator), fx);
         }
         let sender = (standing == Ok(Standing::Node)).then_some(BrokerId(request.node_id));
-        let name = tags::of_cluster_name(Some(&*node.cluster_id).filter(|name| *name != own.to_string()));
-        PeerHelloResponse {
+        let accepted = PeerHelloResponse {
             cluster_id: own,
             node_id: node.config.node_id.0,
             directory_id: node.directory_id,
-            apis: if report.is_some() { Vec::new() } else { api_versions_for_nodes() },
-            unknown_tags: report.map_or(name, |report| exchange(reactor, sender, report, now)),
             ..PeerHelloResponse::default()
+        };
+        if let Some(report) = report {
+            let size = if request.padding.is_some() { ProbeSize::Full } else { ProbeSize::Small };
+            let (health_report, padding) = exchange(reactor, sender, report, now).into_fields(size);
+            PeerHelloResponse { health_report, padding, ..accepted }
+        } else {
+            let cluster_name = (node.cluster_id != own.to_string()).then(|| node.cluster_id.clone().into());
+            PeerHelloResponse { apis: api_versions_for_nodes(), cluster_name, ..accepted }
         }
     };
     if is_for_quorum && route == Route::Own {
@@ -108,7 +115,9 @@ pub(super) fn handle(
 /// Keeps the reason why a node does not join, whichever end has refused.
 fn note_joiner(reactor: &Reactor, request: &PeerHelloRequest, response: &PeerHelloResponse, now: Now) {
     let mismatch = || {
-        let (theirs, own) = (tags::expected_cluster(&request.unknown_tags)?, &reactor.view.node.cluster_id);
+        let theirs = String::from_utf8_lossy(request.expected_cluster.as_ref()?);
+        let theirs: String = theirs.chars().take(CLUSTER_NAME_CHARS_MAX).collect();
+        let own = &reactor.view.node.cluster_id;
         Some(format!("its CLUSTER_ID (ottla.cluster.id) is {theirs:?}, and that of this cluster is {own}"))
     };
     if let Some(why) = response.error_message.as_deref().map(str::to_owned).or_else(mismatch) {
@@ -160,15 +169,10 @@ fn refused(code: ErrorCode, message: String) -> PeerHelloResponse {
 
 /// Keeps the health report of a probe, and returns this node's own. Reports can demote brokers, so that of a
 /// mere replicator is dropped: it arrives with the response to this node's own probe.
-fn exchange(
-    reactor: &Reactor,
-    sender: Option<BrokerId>,
-    (report, size): (Report, ProbeSize),
-    now: Now,
-) -> UnknownTags {
+fn exchange(reactor: &Reactor, sender: Option<BrokerId>, report: Report, now: Now) -> Report {
     let board = &reactor.shared.health.board;
     if let Some(sender) = sender {
         board.received(sender, now.mono, report);
     }
-    tags::with_report(UnknownTags::default(), board.report(now.wall), size)
+    board.report(now.wall)
 }

@@ -5,7 +5,7 @@ use crate::boot::Boot;
 use crate::node::effects::{Effects, Input};
 use crate::node::logins::NodeLogins;
 use crate::node::request::{ConnId, EncodedFrame};
-use crate::peer::{forming_from_wire, tags};
+use crate::peer::forming_from_wire;
 use auth::sasl::scram::{Credential, ScramMechanism};
 use auth::sasl::{
     Bearer, Delegation, Kerberos as _, Login, Mechanism, NoKerberos, PasswordDigest, Refusal,
@@ -195,7 +195,7 @@ impl Callers {
             node_id: self.own.node.0,
             directory_id: self.own.directory,
             apis: api::api_versions_for_nodes(),
-            unknown_tags: tags::of_cluster_name(self.cluster_name.as_deref()),
+            cluster_name: self.cluster_name.clone().map(Into::into),
             ..PeerHelloResponse::default()
         })?;
         Ok(Phase::Node(BrokerId(request.node_id)))

@@ -251,7 +251,6 @@ impl Metadata {
             epoch,
             replayed,
             wants_fence: !matches!(self.lifecycle.shutdown, Shutdown::No | Shutdown::AwaitsFollowers),
-            settings: Some(self.lifecycle.settings.clone()),
             unverified: self.unverified(),
             load: self.shared.load(),
             traffic: self.shared.traffic(),

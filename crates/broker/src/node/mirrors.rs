@@ -6,7 +6,6 @@ use base::Instant;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use wire::describe_mirror_links::{DescribedMirrorLink, MirrorConflict};
-use wire::{Message as _, Reader, Writer};
 
 /// The links on this node, by name.
 #[derive(Default)]
@@ -48,22 +47,21 @@ pub struct LinkState {
     pub notes: BTreeMap<LinkNote, BTreeMap<String, String>>,
 }
 
-/// Facts about a link's topics that are not failures. Each kind is a tagged field of `DescribedMirrorLink` with this number,
-/// which earlier releases ignore.
+/// Facts about a link's topics that are not failures. Each kind is a field of `DescribedMirrorLink`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum LinkNote {
     /// The source topic is not mirrored, on purpose.
-    Omitted = 0,
+    Omitted,
     /// Settings differ from those of the source topic.
-    Settings = 1,
+    Settings,
     /// Groups have other offsets here than in the source cluster.
-    Groups = 2,
+    Groups,
     /// The source cluster throttles the fetches.
-    Throttled = 3,
+    Throttled,
     /// A failback has to copy the partition from its start. The subject is `TOPIC-PARTITION`.
-    CopyAgain = 4,
+    CopyAgain,
     /// A failback has to cut a tiered partition at this offset, and copy the common records after it again. The same subject.
-    CutAt = 5,
+    CutAt,
 }
 
 impl LinkNote {
@@ -71,22 +69,16 @@ impl LinkNote {
     pub const ALL: [Self; 6] =
         [Self::Omitted, Self::Settings, Self::Groups, Self::Throttled, Self::CopyAgain, Self::CutAt];
 
-    pub(crate) fn write(self, notes: &[MirrorConflict], link: &mut DescribedMirrorLink) {
-        let mut writer = Writer::default();
-        writer.array(true, notes, |writer, note| note.encode(writer, 0));
-        if let Ok(encoded) = writer.finish() {
-            link.unknown_tags.insert(self as u32, encoded.bytes);
-        }
-    }
-
     /// The notes of this kind in a response.
-    #[must_use]
-    pub fn read(self, link: &DescribedMirrorLink) -> Vec<MirrorConflict> {
-        let field = link.unknown_tags.as_slice().iter().find(|(tag, _)| *tag == self as u32);
-        let notes = field.map(|(_, bytes)| {
-            Reader::new(bytes.clone()).array(true, 3, |reader| MirrorConflict::decode(reader, 0))
-        });
-        notes.and_then(Result::ok).unwrap_or_default()
+    pub fn field(self, link: &mut DescribedMirrorLink) -> &mut Vec<MirrorConflict> {
+        match self {
+            Self::Omitted => &mut link.omitted_notes,
+            Self::Settings => &mut link.settings_notes,
+            Self::Groups => &mut link.groups_notes,
+            Self::Throttled => &mut link.throttled_notes,
+            Self::CopyAgain => &mut link.copy_again_notes,
+            Self::CutAt => &mut link.cut_at_notes,
+        }
     }
 }
 

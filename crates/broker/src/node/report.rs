@@ -1,15 +1,24 @@
-//! The health reports that nodes exchange, and their encoding in a tagged field. Earlier releases skip the
-//! field. A later release may append to the encoding, because trailing bytes are ignored.
+//! The health reports that nodes exchange, and their encoding in a tagged field. A later
+//! release may append to the encoding, because trailing bytes are ignored.
 
 use base::{BrokerId, Span, Timestamp};
-use bytes::{Buf as _, BufMut as _};
+use bytes::{Buf as _, BufMut as _, Bytes};
 use cluster::health::Vitals;
-use wire::UnknownTags;
 
-/// In a DescribeHealth response: the findings about all nodes.
-const ALL_NODES: u32 = 0;
 /// The bytes of a text that are sent at most.
 const TEXT_BYTES_MAX: usize = 2_000;
+
+/// A full-size probe has at least this many bytes, which is more than an Ethernet frame.
+const PADDED_BYTES: usize = 1_600;
+
+/// The size of a health probe and of its response.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ProbeSize {
+    /// Without findings, so that it fits into a small packet.
+    Small,
+    /// At least one full-size packet.
+    Full,
+}
 
 /// What a node sends with each probe, and in each response to one.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -45,7 +54,17 @@ pub struct NodeFinding {
 }
 
 impl Report {
-    pub(crate) fn encode(&self) -> Vec<u8> {
+    /// The fields `HealthReport` and `Padding` of a PeerHello.
+    pub(crate) fn into_fields(mut self, size: ProbeSize) -> (Option<Bytes>, Option<Bytes>) {
+        if size == ProbeSize::Small {
+            self.findings.clear();
+        }
+        let content = self.encode();
+        let padding = (size == ProbeSize::Full).then(|| vec![0; PADDED_BYTES.saturating_sub(content.len())]);
+        (Some(content.into()), padding.map(Bytes::from))
+    }
+
+    fn encode(&self) -> Vec<u8> {
         let Vitals { flush_latency, flush_age, pauses, unreachable, clock_offset, is_disk_full } =
             &self.vitals;
         let mut out = Vec::new();
@@ -89,20 +108,17 @@ impl Report {
 }
 
 impl NodeFinding {
-    /// The tagged fields of a DescribeHealth response.
-    pub(crate) fn to_tags(findings: &[Self]) -> UnknownTags {
-        let (mut tags, mut out) = (UnknownTags::default(), Vec::new());
+    /// The field `ClusterFindings` of a DescribeHealth response.
+    pub(crate) fn encode_all(findings: &[Self]) -> Bytes {
+        let mut out = Vec::new();
         put_list(&mut out, findings, Self::put);
-        tags.insert(ALL_NODES, out.into());
-        tags
+        out.into()
     }
 
-    /// The findings about all nodes in a DescribeHealth response. `None` from a release that does not
-    /// monitor flushes, peers and clocks.
+    /// Reads that field.
     #[must_use]
-    pub fn from_tags(tags: &UnknownTags) -> Option<Vec<Self>> {
-        let (_, content) = tags.as_slice().iter().find(|(tag, _)| *tag == ALL_NODES)?;
-        get_list(&mut &content[..], Self::get)
+    pub fn decode_all(mut bytes: &[u8]) -> Option<Vec<Self>> {
+        get_list(&mut bytes, Self::get)
     }
 
     fn put(&self, out: &mut Vec<u8>) {

@@ -7,7 +7,6 @@
 
 mod login;
 
-use super::tags;
 use crate::node::effects::{Dial, Effects, Input, Level, LinkFailure, LinkId};
 use crate::node::identity::{Address, Identity};
 use auth::sasl::Client;
@@ -19,7 +18,7 @@ use quorum::lineage::{self, Relation};
 use std::collections::{BTreeMap, BTreeSet};
 use wire::frame::{decode_response_head, encode_request};
 use wire::peer_hello::{PeerApi, PeerHelloRequest, PeerHelloResponse};
-use wire::{ApiKey, Message, Reader, Request, Str, UnknownTags};
+use wire::{ApiKey, Message, Reader, Request, Str};
 
 /// The pause after a first failure; it doubles with each further one.
 const BACKOFF_MIN: Span = Span::from_millis(20);
@@ -281,11 +280,12 @@ impl<K: Copy + Ord + std::fmt::Debug> Links<K> {
     }
 
     fn send_hello(&mut self, to: K, fx: &mut Effects) {
-        self.send_hello_with(to, tags::of_probe(self.links.get(&to).is_some_and(|link| link.is_probe)), fx);
+        let probe = self.links.get(&to).filter(|link| link.is_probe).map(|_| Bytes::new());
+        self.send_hello_with(to, PeerHelloRequest { probe, ..PeerHelloRequest::default() }, fx);
     }
 
-    /// Sends a hello with these tagged fields. On a probe that is up, its response is a [`LinkEvent::Response`].
-    pub(crate) fn send_hello_with(&mut self, to: K, unknown_tags: UnknownTags, fx: &mut Effects) {
+    /// Sends a hello with the tagged fields of `extra`. On a probe that is up, its response is a [`LinkEvent::Response`].
+    pub(crate) fn send_hello_with(&mut self, to: K, extra: PeerHelloRequest, fx: &mut Effects) {
         let Identity { cluster_id, node, directory, address, is_controller, .. } = &self.own;
         let hello = PeerHelloRequest {
             cluster_id: *cluster_id,
@@ -294,7 +294,7 @@ impl<K: Copy + Ord + std::fmt::Debug> Links<K> {
             host: address.host.as_str().into(),
             port: address.port,
             is_controller: *is_controller,
-            unknown_tags,
+            ..extra
         };
         self.send_opening(to, 0, &hello, fx);
     }
@@ -372,7 +372,7 @@ impl<K: Copy + Ord + std::fmt::Debug> Links<K> {
                 link.state = State::Up(now);
             }
             (link.hello_deadline, link.refusal) = (None, None);
-            link.cluster_name = tags::cluster_name(&hello.unknown_tags);
+            link.cluster_name = hello.cluster_name.map(|name| String::from_utf8_lossy(&name).into_owned());
             let range = |api: PeerApi| (api.api_key, api.min_version..=api.max_version);
             link.api_versions = hello.apis.into_iter().map(range).collect();
         }

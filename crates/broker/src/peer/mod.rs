@@ -4,7 +4,6 @@ mod forming;
 mod in_flight;
 mod known_nodes;
 mod links;
-pub(crate) mod tags;
 
 pub(crate) use forming::{from_wire as forming_from_wire, to_wire as forming_to_wire};
 pub(crate) use in_flight::InFlight;

@@ -16,9 +16,6 @@ use wire::alter_partition::{
     RequestTopicData, TopicData,
 };
 
-/// The tag of a request with the changes of tiers.
-const TIERS: u32 = 10_001;
-
 pub(crate) struct AlterPartition;
 
 impl Api for AlterPartition {
@@ -33,7 +30,7 @@ const _: () = assert!(*<AlterPartitionRequest as Request>::VERSIONS.end() == 3);
 impl OnController for AlterPartition {
     fn command(_: &ViewContext<'_>, request: AlterPartitionRequest) -> Handled<ResponseOf<Self>> {
         let from = BrokerId(request.broker_id);
-        if let Some((_, changes)) = request.unknown_tags.as_slice().iter().find(|(tag, _)| *tag == TIERS) {
+        if let Some(changes) = &request.tier_changes {
             let changes = Field::decoded(changes.clone()).unwrap_or_default();
             return Handled::Command(Command::AlterTiers {
                 broker: from,
@@ -119,13 +116,12 @@ fn partition_data(index: i32, outcome: Outcome<PartitionState>) -> PartitionData
 impl ToController for AlterPartition {
     fn request(command: &Command) -> Option<AlterPartitionRequest> {
         if let Command::AlterTiers { broker, epoch, changes } = command {
-            let mut request = AlterPartitionRequest {
+            return Some(AlterPartitionRequest {
                 broker_id: broker.0,
                 broker_epoch: *epoch,
+                tier_changes: Some(changes.encoded()),
                 ..AlterPartitionRequest::default()
-            };
-            request.unknown_tags.insert(TIERS, changes.encoded());
-            return Some(request);
+            });
         }
         let Command::AlterPartitions { broker, epoch, changes } = command else { return None };
         let mut topics: Vec<RequestTopicData> = Vec::new();

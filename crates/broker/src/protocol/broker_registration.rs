@@ -29,7 +29,7 @@ impl OnController for BrokerRegistration {
             peer_listener: request.peer_listener.as_str().to_owned(),
             rack: request.rack.as_ref().map(|rack| rack.as_str().to_owned()),
             directories: request.log_dirs,
-            settings: RegisteredSettings::from_tags(&request.unknown_tags),
+            settings: request.settings.and_then(RegisteredSettings::decode),
             closed_in: request.previous_broker_epoch,
         }))
     }
@@ -76,7 +76,7 @@ impl ToController for BrokerRegistration {
             rack: rack.as_deref().map(Into::into),
             log_dirs: directories.clone(),
             previous_broker_epoch: *closed_in,
-            unknown_tags: RegisteredSettings::to_tags(settings.as_ref()),
+            settings: settings.as_ref().and_then(RegisteredSettings::encode),
             ..BrokerRegistrationRequest::default()
         })
     }

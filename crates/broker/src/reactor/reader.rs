@@ -166,9 +166,8 @@ impl Reader {
     }
 
     /// Updates one partition. `None` if the request has named it before and the repetition is ignored.
-    fn set_wanted_one(&mut self, key: &TopicKey, mut wanted: FetchPartition) -> Option<u32> {
-        // Unknown tags would keep the request's memory.
-        wanted.unknown_tags = wire::UnknownTags::default();
+    fn set_wanted_one(&mut self, key: &TopicKey, wanted: FetchPartition) -> Option<u32> {
+        let wanted = wanted.detached();
         let known = self.by_topic.get(key).and_then(|parts| parts.get(&wanted.partition)).copied();
         let Some(part) = known else { return Some(self.add(key, wanted, true)) };
         let partition = self.partitions.get_mut(&part)?;

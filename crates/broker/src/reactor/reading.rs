@@ -8,7 +8,6 @@ use crate::node::job::Job;
 use crate::node::mail::StorageMail;
 use crate::node::request::{EncodedFrame, Fragment};
 use crate::node::view::{BrokerEndpoint, View};
-use crate::peer::tags;
 use crate::protocol::fetch::Fetch;
 use crate::protocol::{Access, Api, Malformed, frame};
 use base::{BrokerId, EndOffset, LeaderEpoch, Now, PartitionIndex, hit};
@@ -152,7 +151,7 @@ pub(crate) fn read_partitions(
         } else if let Some(place) = reader.partition(*part) {
             let mut data = data(&place.wanted, waiting.isolation, place.last_read, None, Vec::new());
             if let Some(replica) = waiting.follower.and_then(|_| place.replica.upgrade()) {
-                data.unknown_tags = tags::of_repairs(replica.repairs());
+                data.repairs = repairs_field(replica.repairs());
             }
             found.parts.push(PartitionResult { part: *part, data, records: None, is_throttled: false });
         }
@@ -227,7 +226,7 @@ fn read_partition(
     }
     let mut data = data(wanted, waiting.isolation, offsets, slice.as_ref(), read.aborted);
     if follower.is_some() {
-        data.unknown_tags = tags::of_repairs(read.repairs);
+        data.repairs = repairs_field(read.repairs);
     }
     reader.found(part, &replica);
     reader.was_read(part, offsets, read.seen_bytes, read.waits);
@@ -477,4 +476,8 @@ pub(crate) fn response(
     let mut response = FetchResponse { session_id, responses, node_endpoints, ..FetchResponse::default() };
     Fetch::downgrade(waiting.raw.head.version, &mut response);
     frame::encode_fragments::<FetchRequest>(&waiting.raw, &response, files)
+}
+
+fn repairs_field(repairs: seglog::Repairs) -> Option<bytes::Bytes> {
+    (repairs != seglog::Repairs::default()).then(|| repairs.encode().into())
 }

@@ -462,7 +462,7 @@ impl Fetcher {
             diverging: (diverging.end >= EndOffset::ZERO).then_some(diverging),
             high_watermark: EndOffset(data.high_watermark),
             log_start: EndOffset(data.log_start_offset),
-            repairs: crate::peer::tags::repairs(&data.unknown_tags),
+            repairs: data.repairs.as_deref().map(seglog::Repairs::decode).unwrap_or_default(),
             records,
         };
         if fetched.log_start > partition.reported_start {

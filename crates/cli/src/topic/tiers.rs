@@ -3,7 +3,7 @@
 use crate::output::{Json, note};
 use client::core::Target;
 use client::{Admin, ErrorCode, TopicDescription};
-use cluster::tier::TierUsage;
+use cluster::tier::{Field as _, TierUsage};
 use indicatif::HumanBytes;
 use std::collections::{BTreeMap, BTreeSet};
 use wire::describe_log_dirs::{DescribableLogDirTopic, DescribeLogDirsRequest};
@@ -27,8 +27,8 @@ pub(super) async fn usage(admin: &Admin, topic: &TopicDescription) -> BTreeMap<i
             partitions: led.map(|partition| partition.index).collect(),
             ..DescribableLogDirTopic::default()
         };
-        let mut request = DescribeLogDirsRequest { topics: Some(vec![wanted]), ..Default::default() };
-        TierUsage::request(&mut request.unknown_tags);
+        let tier_usage = Some(bytes::Bytes::new());
+        let request = DescribeLogDirsRequest { topics: Some(vec![wanted]), tier_usage, ..Default::default() };
         let unknown =
             |cause: &str| note(&format!("warning: the sizes of {} are unknown: {cause}", topic.name));
         match admin.call(Target::Broker(leader), 3..=5, request).await {
@@ -41,7 +41,7 @@ pub(super) async fn usage(admin: &Admin, topic: &TopicDescription) -> BTreeMap<i
                     response.results.iter().flat_map(|dir| &dir.topics).flat_map(|it| &it.partitions);
                 found.extend(replicas.filter(|replica| !replica.is_future_key).filter_map(|replica| {
                     let local_bytes = replica.partition_size.try_into().ok()?;
-                    let tier = TierUsage::of(&replica.unknown_tags)?;
+                    let tier = TierUsage::decoded(replica.tier_usage.clone()?)?;
                     Some((replica.partition_index, Usage { local_bytes, tier }))
                 }));
             }

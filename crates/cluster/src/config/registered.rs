@@ -1,7 +1,4 @@
 //! The static settings that a broker registers with, so that the controller decides with the values that brokers use.
-//!
-//! They travel in a tagged field, which earlier releases skip. Brokers repeat them in their heartbeats, because a
-//! controller of such a release does not store them.
 
 use super::layers::{Described, Layers, Overrides, Source};
 use super::{BALANCER_KEY, CORDON_KEY, DURABILITY_KEY, Durability};
@@ -9,7 +6,8 @@ use crate::partition::MinIsr;
 use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use wire::{Reader, UnknownTags, Writer};
+use bytes::Bytes;
+use wire::{Reader, Writer};
 
 /// Not a setting: its presence says that all client listeners of the broker authenticate.
 const AUTHENTICATES_KEY: &str = "ottla.clients.authenticated";
@@ -82,9 +80,6 @@ const IMPORT_KEYS: &[&str] = &[
     "message.max.bytes",
 ];
 
-/// The tag in BrokerRegistration, BrokerHeartbeat and RegisterBrokerRecord: a compact array of keys and values.
-const TAG: u32 = 10_001;
-
 /// The part of a broker's static settings that the controller decides with.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RegisteredSettings(Arc<Overrides>);
@@ -150,27 +145,21 @@ impl RegisteredSettings {
         &self.0
     }
 
-    /// The tagged fields of a message with these settings.
+    /// The field `Settings` of a registration.
     #[must_use]
-    pub fn to_tags(settings: Option<&Self>) -> UnknownTags {
-        let mut tags = UnknownTags::default();
-        let Some(settings) = settings else { return tags };
+    pub fn encode(&self) -> Option<Bytes> {
         let mut writer = Writer::with_capacity(64);
-        writer.array(true, &Vec::from_iter(settings.0.iter()), |writer, (key, value)| {
+        writer.array(true, &Vec::from_iter(self.0.iter()), |writer, (key, value)| {
             writer.string(true, &key.as_str().into());
             writer.string(true, &value.as_str().into());
         });
-        if let Ok(encoded) = writer.finish() {
-            tags.insert(TAG, encoded.bytes);
-        }
-        tags
+        writer.finish().ok().map(|encoded| encoded.bytes)
     }
 
-    /// The settings among the tagged fields of a message; `None` if they are unknown.
+    /// The reverse of [`Self::encode`].
     #[must_use]
-    pub fn from_tags(tags: &UnknownTags) -> Option<Self> {
-        let (_, bytes) = tags.as_slice().iter().find(|(tag, _)| *tag == TAG)?;
-        let mut reader = Reader::new(bytes.clone());
+    pub fn decode(bytes: Bytes) -> Option<Self> {
+        let mut reader = Reader::new(bytes);
         let count = reader.uvarint().ok()?.checked_sub(1)?;
         let mut text = || reader.string(true).ok().map(|text| String::from(text.as_str()));
         let set: Option<Overrides> = (0..count).map(|_| Some((text()?, text()?))).collect();

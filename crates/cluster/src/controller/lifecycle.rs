@@ -50,8 +50,6 @@ pub struct Heartbeat {
     pub replayed: u64,
     /// It requests to be fenced, for example because it shuts down.
     pub wants_fence: bool,
-    /// Its settings; `None` from an earlier release.
-    pub settings: Option<RegisteredSettings>,
     /// The brokers that it cannot reach over the inter-broker listener. `None` from an earlier release, and once that
     /// listener is in use.
     pub unverified: Option<Vec<BrokerId>>,
@@ -172,9 +170,6 @@ pub(super) fn heartbeat(
     soft.unverified.extend(heartbeat.unverified.map(|others| (heartbeat.broker, others)));
     soft.loads.0.extend(heartbeat.load.map(|load| (heartbeat.broker, load)));
     soft.traffic.extend(heartbeat.traffic.map(|traffic| (heartbeat.broker, traffic)));
-    if broker.settings.is_none() && heartbeat.settings.is_some() {
-        records.push(Record::RegisterBroker(Registration { settings: heartbeat.settings, ..broker.clone() }));
-    }
     let is_caught_up =
         i64::try_from(heartbeat.replayed).is_ok_and(|replayed| replayed >= broker.epoch) || planted!(E8);
     let is_fenced = heartbeat.wants_fence

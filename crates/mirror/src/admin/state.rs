@@ -291,12 +291,12 @@ fn skipped(topic: &MirrorTopic) -> impl Iterator<Item = String> {
 
 impl LinkState {
     /// Adds the report of a broker.
-    pub fn add(&mut self, broker: i32, link: DescribedMirrorLink) {
+    pub fn add(&mut self, broker: i32, mut link: DescribedMirrorLink) {
         self.brokers += 1;
         for kind in LinkNote::ALL {
             self.notes.extend(
-                kind.read(&link)
-                    .into_iter()
+                kind.field(&mut link)
+                    .iter()
                     .map(|note| ((kind, note.topic.to_string()), note.reason.to_string())),
             );
         }

@@ -8,6 +8,7 @@ use crate::tags::UnknownTags;
 use crate::writer::Writer;
 use alloc::vec::Vec;
 use base::Uuid;
+use bytes::Bytes;
 use core::ops::RangeInclusive;
 
 /// The request of AlterPartition (API 56), versions 2 to 3, flexible.
@@ -19,13 +20,21 @@ pub struct AlterPartitionRequest {
     pub broker_epoch: i64,
     /// `Topics`, v0+.
     pub topics: Vec<RequestTopicData>,
+    /// `TierChanges`, v0+, nullable, tag 10001.
+    pub tier_changes: Option<Bytes>,
     /// Tagged fields of later versions.
     pub unknown_tags: UnknownTags,
 }
 
 impl Default for AlterPartitionRequest {
     fn default() -> Self {
-        Self { broker_id: 0, broker_epoch: -1, topics: Vec::new(), unknown_tags: UnknownTags::default() }
+        Self {
+            broker_id: 0,
+            broker_epoch: -1,
+            topics: Vec::new(),
+            tier_changes: None,
+            unknown_tags: UnknownTags::default(),
+        }
     }
 }
 
@@ -36,9 +45,16 @@ impl Message for AlterPartitionRequest {
             broker_id: r.i32()?,
             broker_epoch: r.i64()?,
             topics: r.array(true, 18, |r| RequestTopicData::decode(r, v))?,
+            tier_changes: None,
             unknown_tags: UnknownTags::default(),
         };
-        r.unknown_tags(&mut m.unknown_tags)?;
+        r.tags(&mut m.unknown_tags, |r, tag| {
+            match tag {
+                10001 => m.tier_changes = Some(r.opaque()?),
+                _ => return Ok(false),
+            }
+            Ok(true)
+        })?;
         Ok(m)
     }
 
@@ -47,7 +63,10 @@ impl Message for AlterPartitionRequest {
         w.i32(self.broker_id);
         w.i64(self.broker_epoch);
         w.array(true, &self.topics, |w, x| x.encode(w, v));
-        w.tags(0, &self.unknown_tags).finish();
+        let t10001 = self.tier_changes.is_some();
+        let mut tags = w.tags(usize::from(t10001), &self.unknown_tags);
+        tags.field(t10001, 10001, |w| w.raw(self.tier_changes.as_deref().unwrap_or_default()));
+        tags.finish();
     }
 }
 

@@ -8,6 +8,7 @@ use crate::tags::UnknownTags;
 use crate::writer::Writer;
 use alloc::vec::Vec;
 use base::Uuid;
+use bytes::Bytes;
 use core::ops::RangeInclusive;
 
 /// The request of BrokerHeartbeat (API 63), versions 0 to 2, flexible.
@@ -27,6 +28,12 @@ pub struct BrokerHeartbeatRequest {
     pub offline_log_dirs: Vec<Uuid>,
     /// `CordonedLogDirs`, v2+, nullable, tag 1.
     pub cordoned_log_dirs: Option<Vec<Uuid>>,
+    /// `UnverifiedBrokers`, v0+, nullable, tag 10002.
+    pub unverified_brokers: Option<Bytes>,
+    /// `Load`, v0+, nullable, tag 10003.
+    pub load: Option<Bytes>,
+    /// `Traffic`, v0+, nullable, tag 10007.
+    pub traffic: Option<Bytes>,
     /// Tagged fields of later versions.
     pub unknown_tags: UnknownTags,
 }
@@ -41,6 +48,9 @@ impl Default for BrokerHeartbeatRequest {
             want_shut_down: false,
             offline_log_dirs: Vec::new(),
             cordoned_log_dirs: None,
+            unverified_brokers: None,
+            load: None,
+            traffic: None,
             unknown_tags: UnknownTags::default(),
         }
     }
@@ -57,12 +67,18 @@ impl Message for BrokerHeartbeatRequest {
             want_shut_down: r.bool()?,
             offline_log_dirs: Vec::new(),
             cordoned_log_dirs: None,
+            unverified_brokers: None,
+            load: None,
+            traffic: None,
             unknown_tags: UnknownTags::default(),
         };
         r.tags(&mut m.unknown_tags, |r, tag| {
             match tag {
                 0 if v >= 1 => m.offline_log_dirs = r.array(true, 16, Reader::uuid)?,
                 1 if v >= 2 => m.cordoned_log_dirs = r.opt_array(true, v >= 2, 16, Reader::uuid)?,
+                10002 => m.unverified_brokers = Some(r.opaque()?),
+                10003 => m.load = Some(r.opaque()?),
+                10007 => m.traffic = Some(r.opaque()?),
                 _ => return Ok(false),
             }
             Ok(true)
@@ -85,9 +101,22 @@ impl Message for BrokerHeartbeatRequest {
         }
         let t0 = v >= 1 && !self.offline_log_dirs.is_empty();
         let t1 = v >= 2 && self.cordoned_log_dirs.is_some();
-        let mut tags = w.tags(usize::from(t0) + usize::from(t1), &self.unknown_tags);
+        let t10002 = self.unverified_brokers.is_some();
+        let t10003 = self.load.is_some();
+        let t10007 = self.traffic.is_some();
+        let mut tags = w.tags(
+            usize::from(t0)
+                + usize::from(t1)
+                + usize::from(t10002)
+                + usize::from(t10003)
+                + usize::from(t10007),
+            &self.unknown_tags,
+        );
         tags.field(t0, 0, |w| w.array(true, &self.offline_log_dirs, |w, x| w.uuid(*x)));
         tags.field(t1, 1, |w| w.opt_array(true, self.cordoned_log_dirs.as_deref(), |w, x| w.uuid(*x)));
+        tags.field(t10002, 10002, |w| w.raw(self.unverified_brokers.as_deref().unwrap_or_default()));
+        tags.field(t10003, 10003, |w| w.raw(self.load.as_deref().unwrap_or_default()));
+        tags.field(t10007, 10007, |w| w.raw(self.traffic.as_deref().unwrap_or_default()));
         tags.finish();
     }
 }

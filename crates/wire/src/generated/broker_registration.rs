@@ -9,6 +9,7 @@ use crate::text::Str;
 use crate::writer::Writer;
 use alloc::vec::Vec;
 use base::Uuid;
+use bytes::Bytes;
 use core::ops::RangeInclusive;
 
 /// The request of BrokerRegistration (API 62), versions 0 to 4, flexible.
@@ -34,6 +35,8 @@ pub struct BrokerRegistrationRequest {
     pub previous_broker_epoch: i64,
     /// `PeerListener`, v0+, tag 10000, ignorable.
     pub peer_listener: Str,
+    /// `Settings`, v0+, nullable, tag 10001.
+    pub settings: Option<Bytes>,
     /// Tagged fields of later versions.
     pub unknown_tags: UnknownTags,
 }
@@ -51,6 +54,7 @@ impl Default for BrokerRegistrationRequest {
             log_dirs: Vec::new(),
             previous_broker_epoch: -1,
             peer_listener: Str::EMPTY,
+            settings: None,
             unknown_tags: UnknownTags::default(),
         }
     }
@@ -70,11 +74,13 @@ impl Message for BrokerRegistrationRequest {
             log_dirs: if v >= 2 { r.array(true, 16, Reader::uuid)? } else { Vec::new() },
             previous_broker_epoch: if v >= 3 { r.i64()? } else { -1 },
             peer_listener: Str::EMPTY,
+            settings: None,
             unknown_tags: UnknownTags::default(),
         };
         r.tags(&mut m.unknown_tags, |r, tag| {
             match tag {
                 10000 => m.peer_listener = r.string(true)?,
+                10001 => m.settings = Some(r.opaque()?),
                 _ => return Ok(false),
             }
             Ok(true)
@@ -102,8 +108,10 @@ impl Message for BrokerRegistrationRequest {
             w.i64(self.previous_broker_epoch);
         }
         let t10000 = !self.peer_listener.is_empty();
-        let mut tags = w.tags(usize::from(t10000), &self.unknown_tags);
+        let t10001 = self.settings.is_some();
+        let mut tags = w.tags(usize::from(t10000) + usize::from(t10001), &self.unknown_tags);
         tags.field(t10000, 10000, |w| w.string(true, &self.peer_listener));
+        tags.field(t10001, 10001, |w| w.raw(self.settings.as_deref().unwrap_or_default()));
         tags.finish();
     }
 }

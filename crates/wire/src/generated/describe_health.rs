@@ -8,6 +8,7 @@ use crate::tags::UnknownTags;
 use crate::text::Str;
 use crate::writer::Writer;
 use alloc::vec::Vec;
+use bytes::Bytes;
 use core::ops::RangeInclusive;
 
 /// The request of DescribeHealth (API 20015), version 0, flexible.
@@ -48,6 +49,12 @@ pub struct DescribeHealthResponse {
     pub error_code: i16,
     /// `Findings`, v0+.
     pub findings: Vec<DescribedFinding>,
+    /// `ClusterFindings`, v0+, nullable, tag 0.
+    pub cluster_findings: Option<Bytes>,
+    /// `SweepAge`, v0+, nullable, tag 1.
+    pub sweep_age: Option<Bytes>,
+    /// `ScrubAge`, v0+, nullable, tag 2.
+    pub scrub_age: Option<Bytes>,
     /// Tagged fields of later versions.
     pub unknown_tags: UnknownTags,
 }
@@ -59,9 +66,20 @@ impl Message for DescribeHealthResponse {
             throttle_time_ms: r.i32()?,
             error_code: r.i16()?,
             findings: r.array(true, 5, |r| DescribedFinding::decode(r, v))?,
+            cluster_findings: None,
+            sweep_age: None,
+            scrub_age: None,
             unknown_tags: UnknownTags::default(),
         };
-        r.unknown_tags(&mut m.unknown_tags)?;
+        r.tags(&mut m.unknown_tags, |r, tag| {
+            match tag {
+                0 => m.cluster_findings = Some(r.opaque()?),
+                1 => m.sweep_age = Some(r.opaque()?),
+                2 => m.scrub_age = Some(r.opaque()?),
+                _ => return Ok(false),
+            }
+            Ok(true)
+        })?;
         Ok(m)
     }
 
@@ -70,7 +88,14 @@ impl Message for DescribeHealthResponse {
         w.i32(self.throttle_time_ms);
         w.i16(self.error_code);
         w.array(true, &self.findings, |w, x| x.encode(w, v));
-        w.tags(0, &self.unknown_tags).finish();
+        let t0 = self.cluster_findings.is_some();
+        let t1 = self.sweep_age.is_some();
+        let t2 = self.scrub_age.is_some();
+        let mut tags = w.tags(usize::from(t0) + usize::from(t1) + usize::from(t2), &self.unknown_tags);
+        tags.field(t0, 0, |w| w.raw(self.cluster_findings.as_deref().unwrap_or_default()));
+        tags.field(t1, 1, |w| w.raw(self.sweep_age.as_deref().unwrap_or_default()));
+        tags.field(t2, 2, |w| w.raw(self.scrub_age.as_deref().unwrap_or_default()));
+        tags.finish();
     }
 }
 

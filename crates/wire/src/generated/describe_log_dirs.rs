@@ -8,6 +8,7 @@ use crate::tags::UnknownTags;
 use crate::text::Str;
 use crate::writer::Writer;
 use alloc::vec::Vec;
+use bytes::Bytes;
 use core::ops::RangeInclusive;
 
 /// The request of DescribeLogDirs (API 35), versions 0 to 5, flexible from 2.
@@ -15,13 +16,22 @@ use core::ops::RangeInclusive;
 pub struct DescribeLogDirsRequest {
     /// `Topics`, v0+, nullable.
     pub topics: Option<Vec<DescribableLogDirTopic>>,
+    /// `ReadRate`, v2+, tag 10001.
+    pub read_rate: i64,
+    /// `TierUsage`, v2+, nullable, tag 10010.
+    pub tier_usage: Option<Bytes>,
     /// Tagged fields of later versions.
     pub unknown_tags: UnknownTags,
 }
 
 impl Default for DescribeLogDirsRequest {
     fn default() -> Self {
-        Self { topics: Some(Vec::new()), unknown_tags: UnknownTags::default() }
+        Self {
+            topics: Some(Vec::new()),
+            read_rate: -1,
+            tier_usage: None,
+            unknown_tags: UnknownTags::default(),
+        }
     }
 }
 
@@ -31,10 +41,19 @@ impl Message for DescribeLogDirsRequest {
         let flexible = v >= 2;
         let mut m = Self {
             topics: r.opt_array(flexible, true, 3, |r| DescribableLogDirTopic::decode(r, v))?,
+            read_rate: -1,
+            tier_usage: None,
             unknown_tags: UnknownTags::default(),
         };
         if flexible {
-            r.unknown_tags(&mut m.unknown_tags)?;
+            r.tags(&mut m.unknown_tags, |r, tag| {
+                match tag {
+                    10001 => m.read_rate = r.i64()?,
+                    10010 => m.tier_usage = Some(r.opaque()?),
+                    _ => return Ok(false),
+                }
+                Ok(true)
+            })?;
         }
         Ok(m)
     }
@@ -43,8 +62,19 @@ impl Message for DescribeLogDirsRequest {
         w.check_version(v, 0, 5);
         let flexible = v >= 2;
         w.opt_array(flexible, self.topics.as_deref(), |w, x| x.encode(w, v));
+        if v < 2 {
+            w.lacks(self.read_rate != -1, "ReadRate");
+        }
+        if v < 2 {
+            w.lacks(self.tier_usage.is_some(), "TierUsage");
+        }
         if flexible {
-            w.tags(0, &self.unknown_tags).finish();
+            let t10001 = self.read_rate != -1;
+            let t10010 = self.tier_usage.is_some();
+            let mut tags = w.tags(usize::from(t10001) + usize::from(t10010), &self.unknown_tags);
+            tags.field(t10001, 10001, |w| w.i64(self.read_rate));
+            tags.field(t10010, 10010, |w| w.raw(self.tier_usage.as_deref().unwrap_or_default()));
+            tags.finish();
         } else {
             w.lacks_tags(&self.unknown_tags);
         }
@@ -97,7 +127,7 @@ impl Message for DescribableLogDirTopic {
 }
 
 /// The response, versions 0 to 5, flexible from 2.
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct DescribeLogDirsResponse {
     /// `ThrottleTimeMs`, v0+.
     pub throttle_time_ms: i32,
@@ -105,8 +135,22 @@ pub struct DescribeLogDirsResponse {
     pub error_code: i16,
     /// `Results`, v0+.
     pub results: Vec<DescribeLogDirsResult>,
+    /// `ReadRate`, v2+, tag 10001.
+    pub read_rate: i64,
     /// Tagged fields of later versions.
     pub unknown_tags: UnknownTags,
+}
+
+impl Default for DescribeLogDirsResponse {
+    fn default() -> Self {
+        Self {
+            throttle_time_ms: 0,
+            error_code: 0,
+            results: Vec::new(),
+            read_rate: -1,
+            unknown_tags: UnknownTags::default(),
+        }
+    }
 }
 
 impl Message for DescribeLogDirsResponse {
@@ -117,10 +161,17 @@ impl Message for DescribeLogDirsResponse {
             throttle_time_ms: r.i32()?,
             error_code: if v >= 3 { r.i16()? } else { 0 },
             results: r.array(flexible, 5, |r| DescribeLogDirsResult::decode(r, v))?,
+            read_rate: -1,
             unknown_tags: UnknownTags::default(),
         };
         if flexible {
-            r.unknown_tags(&mut m.unknown_tags)?;
+            r.tags(&mut m.unknown_tags, |r, tag| {
+                match tag {
+                    10001 => m.read_rate = r.i64()?,
+                    _ => return Ok(false),
+                }
+                Ok(true)
+            })?;
         }
         Ok(m)
     }
@@ -133,8 +184,14 @@ impl Message for DescribeLogDirsResponse {
             w.i16(self.error_code);
         }
         w.array(flexible, &self.results, |w, x| x.encode(w, v));
+        if v < 2 {
+            w.lacks(self.read_rate != -1, "ReadRate");
+        }
         if flexible {
-            w.tags(0, &self.unknown_tags).finish();
+            let t10001 = self.read_rate != -1;
+            let mut tags = w.tags(usize::from(t10001), &self.unknown_tags);
+            tags.field(t10001, 10001, |w| w.i64(self.read_rate));
+            tags.finish();
         } else {
             w.lacks_tags(&self.unknown_tags);
         }
@@ -262,6 +319,10 @@ pub struct DescribeLogDirsPartition {
     pub offset_lag: i64,
     /// `IsFutureKey`, v0+.
     pub is_future_key: bool,
+    /// `ReadRate`, v2+, tag 10001.
+    pub read_rate: i64,
+    /// `TierUsage`, v2+, nullable, tag 10010.
+    pub tier_usage: Option<Bytes>,
     /// Tagged fields of later versions.
     pub unknown_tags: UnknownTags,
 }
@@ -274,10 +335,19 @@ impl Message for DescribeLogDirsPartition {
             partition_size: r.i64()?,
             offset_lag: r.i64()?,
             is_future_key: r.bool()?,
+            read_rate: 0,
+            tier_usage: None,
             unknown_tags: UnknownTags::default(),
         };
         if flexible {
-            r.unknown_tags(&mut m.unknown_tags)?;
+            r.tags(&mut m.unknown_tags, |r, tag| {
+                match tag {
+                    10001 => m.read_rate = r.i64()?,
+                    10010 => m.tier_usage = Some(r.opaque()?),
+                    _ => return Ok(false),
+                }
+                Ok(true)
+            })?;
         }
         Ok(m)
     }
@@ -288,8 +358,19 @@ impl Message for DescribeLogDirsPartition {
         w.i64(self.partition_size);
         w.i64(self.offset_lag);
         w.bool(self.is_future_key);
+        if v < 2 {
+            w.lacks(self.read_rate != 0, "ReadRate");
+        }
+        if v < 2 {
+            w.lacks(self.tier_usage.is_some(), "TierUsage");
+        }
         if flexible {
-            w.tags(0, &self.unknown_tags).finish();
+            let t10001 = self.read_rate != 0;
+            let t10010 = self.tier_usage.is_some();
+            let mut tags = w.tags(usize::from(t10001) + usize::from(t10010), &self.unknown_tags);
+            tags.field(t10001, 10001, |w| w.i64(self.read_rate));
+            tags.field(t10010, 10010, |w| w.raw(self.tier_usage.as_deref().unwrap_or_default()));
+            tags.finish();
         } else {
             w.lacks_tags(&self.unknown_tags);
         }

@@ -107,6 +107,18 @@ pub struct DescribedMirrorLink {
     pub compared: Vec<ComparedPartition>,
     /// `Conflicts`, v0+.
     pub conflicts: Vec<MirrorConflict>,
+    /// `OmittedNotes`, v0+, tag 0.
+    pub omitted_notes: Vec<MirrorConflict>,
+    /// `SettingsNotes`, v0+, tag 1.
+    pub settings_notes: Vec<MirrorConflict>,
+    /// `GroupsNotes`, v0+, tag 2.
+    pub groups_notes: Vec<MirrorConflict>,
+    /// `ThrottledNotes`, v0+, tag 3.
+    pub throttled_notes: Vec<MirrorConflict>,
+    /// `CopyAgainNotes`, v0+, tag 4.
+    pub copy_again_notes: Vec<MirrorConflict>,
+    /// `CutAtNotes`, v0+, tag 5.
+    pub cut_at_notes: Vec<MirrorConflict>,
     /// Tagged fields of later versions.
     pub unknown_tags: UnknownTags,
 }
@@ -121,6 +133,12 @@ impl Default for DescribedMirrorLink {
             source_ends: Vec::new(),
             compared: Vec::new(),
             conflicts: Vec::new(),
+            omitted_notes: Vec::new(),
+            settings_notes: Vec::new(),
+            groups_notes: Vec::new(),
+            throttled_notes: Vec::new(),
+            copy_again_notes: Vec::new(),
+            cut_at_notes: Vec::new(),
             unknown_tags: UnknownTags::default(),
         }
     }
@@ -136,9 +154,26 @@ impl Message for DescribedMirrorLink {
             source_ends: r.array(true, 14, |r| PartitionEnd::decode(r, v))?,
             compared: r.array(true, 24, |r| ComparedPartition::decode(r, v))?,
             conflicts: r.array(true, 3, |r| MirrorConflict::decode(r, v))?,
+            omitted_notes: Vec::new(),
+            settings_notes: Vec::new(),
+            groups_notes: Vec::new(),
+            throttled_notes: Vec::new(),
+            copy_again_notes: Vec::new(),
+            cut_at_notes: Vec::new(),
             unknown_tags: UnknownTags::default(),
         };
-        r.unknown_tags(&mut m.unknown_tags)?;
+        r.tags(&mut m.unknown_tags, |r, tag| {
+            match tag {
+                0 => m.omitted_notes = r.array(true, 3, |r| MirrorConflict::decode(r, v))?,
+                1 => m.settings_notes = r.array(true, 3, |r| MirrorConflict::decode(r, v))?,
+                2 => m.groups_notes = r.array(true, 3, |r| MirrorConflict::decode(r, v))?,
+                3 => m.throttled_notes = r.array(true, 3, |r| MirrorConflict::decode(r, v))?,
+                4 => m.copy_again_notes = r.array(true, 3, |r| MirrorConflict::decode(r, v))?,
+                5 => m.cut_at_notes = r.array(true, 3, |r| MirrorConflict::decode(r, v))?,
+                _ => return Ok(false),
+            }
+            Ok(true)
+        })?;
         Ok(m)
     }
 
@@ -150,7 +185,28 @@ impl Message for DescribedMirrorLink {
         w.array(true, &self.source_ends, |w, x| x.encode(w, v));
         w.array(true, &self.compared, |w, x| x.encode(w, v));
         w.array(true, &self.conflicts, |w, x| x.encode(w, v));
-        w.tags(0, &self.unknown_tags).finish();
+        let t0 = !self.omitted_notes.is_empty();
+        let t1 = !self.settings_notes.is_empty();
+        let t2 = !self.groups_notes.is_empty();
+        let t3 = !self.throttled_notes.is_empty();
+        let t4 = !self.copy_again_notes.is_empty();
+        let t5 = !self.cut_at_notes.is_empty();
+        let mut tags = w.tags(
+            usize::from(t0)
+                + usize::from(t1)
+                + usize::from(t2)
+                + usize::from(t3)
+                + usize::from(t4)
+                + usize::from(t5),
+            &self.unknown_tags,
+        );
+        tags.field(t0, 0, |w| w.array(true, &self.omitted_notes, |w, x| x.encode(w, v)));
+        tags.field(t1, 1, |w| w.array(true, &self.settings_notes, |w, x| x.encode(w, v)));
+        tags.field(t2, 2, |w| w.array(true, &self.groups_notes, |w, x| x.encode(w, v)));
+        tags.field(t3, 3, |w| w.array(true, &self.throttled_notes, |w, x| x.encode(w, v)));
+        tags.field(t4, 4, |w| w.array(true, &self.copy_again_notes, |w, x| x.encode(w, v)));
+        tags.field(t5, 5, |w| w.array(true, &self.cut_at_notes, |w, x| x.encode(w, v)));
+        tags.finish();
     }
 }
 

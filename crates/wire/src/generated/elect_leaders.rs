@@ -8,6 +8,7 @@ use crate::tags::UnknownTags;
 use crate::text::Str;
 use crate::writer::Writer;
 use alloc::vec::Vec;
+use bytes::Bytes;
 use core::ops::RangeInclusive;
 
 /// The request of ElectLeaders (API 43), versions 0 to 2, flexible from 2.
@@ -19,6 +20,8 @@ pub struct ElectLeadersRequest {
     pub topic_partitions: Option<Vec<TopicPartitions>>,
     /// `TimeoutMs`, v0+.
     pub timeout_ms: i32,
+    /// `BalanceByTraffic`, v2+, nullable, tag 10001.
+    pub balance_by_traffic: Option<Bytes>,
     /// Tagged fields of later versions.
     pub unknown_tags: UnknownTags,
 }
@@ -29,6 +32,7 @@ impl Default for ElectLeadersRequest {
             election_type: 0,
             topic_partitions: Some(Vec::new()),
             timeout_ms: 60000,
+            balance_by_traffic: None,
             unknown_tags: UnknownTags::default(),
         }
     }
@@ -42,10 +46,17 @@ impl Message for ElectLeadersRequest {
             election_type: if v >= 1 { r.i8()? } else { 0 },
             topic_partitions: r.opt_array(flexible, true, 3, |r| TopicPartitions::decode(r, v))?,
             timeout_ms: r.i32()?,
+            balance_by_traffic: None,
             unknown_tags: UnknownTags::default(),
         };
         if flexible {
-            r.unknown_tags(&mut m.unknown_tags)?;
+            r.tags(&mut m.unknown_tags, |r, tag| {
+                match tag {
+                    10001 => m.balance_by_traffic = Some(r.opaque()?),
+                    _ => return Ok(false),
+                }
+                Ok(true)
+            })?;
         }
         Ok(m)
     }
@@ -60,8 +71,14 @@ impl Message for ElectLeadersRequest {
         }
         w.opt_array(flexible, self.topic_partitions.as_deref(), |w, x| x.encode(w, v));
         w.i32(self.timeout_ms);
+        if v < 2 {
+            w.lacks(self.balance_by_traffic.is_some(), "BalanceByTraffic");
+        }
         if flexible {
-            w.tags(0, &self.unknown_tags).finish();
+            let t10001 = self.balance_by_traffic.is_some();
+            let mut tags = w.tags(usize::from(t10001), &self.unknown_tags);
+            tags.field(t10001, 10001, |w| w.raw(self.balance_by_traffic.as_deref().unwrap_or_default()));
+            tags.finish();
         } else {
             w.lacks_tags(&self.unknown_tags);
         }
@@ -122,6 +139,10 @@ pub struct ElectLeadersResponse {
     pub error_code: i16,
     /// `ReplicaElectionResults`, v0+.
     pub replica_election_results: Vec<ReplicaElectionResult>,
+    /// `TrafficPlan`, v2+, nullable, tag 10001.
+    pub traffic_plan: Option<Bytes>,
+    /// `TrafficRefusal`, v2+, nullable, tag 10002.
+    pub traffic_refusal: Option<Bytes>,
     /// Tagged fields of later versions.
     pub unknown_tags: UnknownTags,
 }
@@ -134,10 +155,19 @@ impl Message for ElectLeadersResponse {
             throttle_time_ms: r.i32()?,
             error_code: if v >= 1 { r.i16()? } else { 0 },
             replica_election_results: r.array(flexible, 3, |r| ReplicaElectionResult::decode(r, v))?,
+            traffic_plan: None,
+            traffic_refusal: None,
             unknown_tags: UnknownTags::default(),
         };
         if flexible {
-            r.unknown_tags(&mut m.unknown_tags)?;
+            r.tags(&mut m.unknown_tags, |r, tag| {
+                match tag {
+                    10001 => m.traffic_plan = Some(r.opaque()?),
+                    10002 => m.traffic_refusal = Some(r.opaque()?),
+                    _ => return Ok(false),
+                }
+                Ok(true)
+            })?;
         }
         Ok(m)
     }
@@ -152,8 +182,19 @@ impl Message for ElectLeadersResponse {
             w.lacks(self.error_code != 0, "ErrorCode");
         }
         w.array(flexible, &self.replica_election_results, |w, x| x.encode(w, v));
+        if v < 2 {
+            w.lacks(self.traffic_plan.is_some(), "TrafficPlan");
+        }
+        if v < 2 {
+            w.lacks(self.traffic_refusal.is_some(), "TrafficRefusal");
+        }
         if flexible {
-            w.tags(0, &self.unknown_tags).finish();
+            let t10001 = self.traffic_plan.is_some();
+            let t10002 = self.traffic_refusal.is_some();
+            let mut tags = w.tags(usize::from(t10001) + usize::from(t10002), &self.unknown_tags);
+            tags.field(t10001, 10001, |w| w.raw(self.traffic_plan.as_deref().unwrap_or_default()));
+            tags.field(t10002, 10002, |w| w.raw(self.traffic_refusal.as_deref().unwrap_or_default()));
+            tags.finish();
         } else {
             w.lacks_tags(&self.unknown_tags);
         }

@@ -10,6 +10,7 @@ use crate::text::Str;
 use crate::writer::Writer;
 use alloc::vec::Vec;
 use base::Uuid;
+use bytes::Bytes;
 use core::ops::RangeInclusive;
 
 /// The request of Fetch (API 1), versions 0 to 18, flexible from 12.
@@ -509,6 +510,8 @@ pub struct PartitionData {
     pub aborted_transactions: Option<Vec<AbortedTransaction>>,
     /// `PreferredReadReplica`, v11+.
     pub preferred_read_replica: i32,
+    /// `Repairs`, v12+, nullable, tag 10008.
+    pub repairs: Option<Bytes>,
     /// `Records`, v0+, nullable.
     pub records: Option<Records>,
     /// Tagged fields of later versions.
@@ -528,6 +531,7 @@ impl Default for PartitionData {
             snapshot_id: SnapshotId::default(),
             aborted_transactions: Some(Vec::new()),
             preferred_read_replica: -1,
+            repairs: None,
             records: None,
             unknown_tags: UnknownTags::default(),
         }
@@ -552,6 +556,7 @@ impl Message for PartitionData {
                 Some(Vec::new())
             },
             preferred_read_replica: if v >= 11 { r.i32()? } else { -1 },
+            repairs: None,
             records: r.opt_records(flexible, true)?,
             unknown_tags: UnknownTags::default(),
         };
@@ -561,6 +566,7 @@ impl Message for PartitionData {
                     0 => m.diverging_epoch = EpochEndOffset::decode(r, v)?,
                     1 => m.current_leader = LeaderIdAndEpoch::decode(r, v)?,
                     2 => m.snapshot_id = SnapshotId::decode(r, v)?,
+                    10008 => m.repairs = Some(r.opaque()?),
                     _ => return Ok(false),
                 }
                 Ok(true)
@@ -595,15 +601,23 @@ impl Message for PartitionData {
         } else {
             w.lacks(self.preferred_read_replica != -1, "PreferredReadReplica");
         }
+        if v < 12 {
+            w.lacks(self.repairs.is_some(), "Repairs");
+        }
         w.opt_records(flexible, self.records.as_ref());
         if flexible {
             let t0 = self.diverging_epoch != EpochEndOffset::default();
             let t1 = self.current_leader != LeaderIdAndEpoch::default();
             let t2 = self.snapshot_id != SnapshotId::default();
-            let mut tags = w.tags(usize::from(t0) + usize::from(t1) + usize::from(t2), &self.unknown_tags);
+            let t10008 = self.repairs.is_some();
+            let mut tags = w.tags(
+                usize::from(t0) + usize::from(t1) + usize::from(t2) + usize::from(t10008),
+                &self.unknown_tags,
+            );
             tags.field(t0, 0, |w| self.diverging_epoch.encode(w, v));
             tags.field(t1, 1, |w| self.current_leader.encode(w, v));
             tags.field(t2, 2, |w| self.snapshot_id.encode(w, v));
+            tags.field(t10008, 10008, |w| w.raw(self.repairs.as_deref().unwrap_or_default()));
             tags.finish();
         } else {
             w.lacks_tags(&self.unknown_tags);

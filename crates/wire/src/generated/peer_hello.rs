@@ -9,6 +9,7 @@ use crate::text::Str;
 use crate::writer::Writer;
 use alloc::vec::Vec;
 use base::Uuid;
+use bytes::Bytes;
 use core::ops::RangeInclusive;
 
 /// The request of PeerHello (API 20000), version 0, flexible.
@@ -26,6 +27,16 @@ pub struct PeerHelloRequest {
     pub port: u16,
     /// `IsController`, v0+.
     pub is_controller: bool,
+    /// `Probe`, v0+, nullable, tag 0.
+    pub probe: Option<Bytes>,
+    /// `HealthReport`, v0+, nullable, tag 10004.
+    pub health_report: Option<Bytes>,
+    /// `Padding`, v0+, nullable, tag 10005.
+    pub padding: Option<Bytes>,
+    /// `ExpectedCluster`, v0+, nullable, tag 10006.
+    pub expected_cluster: Option<Bytes>,
+    /// `Level`, v0+, tag 10007.
+    pub level: i16,
     /// Tagged fields of later versions.
     pub unknown_tags: UnknownTags,
 }
@@ -40,9 +51,24 @@ impl Message for PeerHelloRequest {
             host: r.string(true)?,
             port: r.u16()?,
             is_controller: r.bool()?,
+            probe: None,
+            health_report: None,
+            padding: None,
+            expected_cluster: None,
+            level: 0,
             unknown_tags: UnknownTags::default(),
         };
-        r.unknown_tags(&mut m.unknown_tags)?;
+        r.tags(&mut m.unknown_tags, |r, tag| {
+            match tag {
+                0 => m.probe = Some(r.opaque()?),
+                10004 => m.health_report = Some(r.opaque()?),
+                10005 => m.padding = Some(r.opaque()?),
+                10006 => m.expected_cluster = Some(r.opaque()?),
+                10007 => m.level = r.i16()?,
+                _ => return Ok(false),
+            }
+            Ok(true)
+        })?;
         Ok(m)
     }
 
@@ -54,7 +80,25 @@ impl Message for PeerHelloRequest {
         w.string(true, &self.host);
         w.u16(self.port);
         w.bool(self.is_controller);
-        w.tags(0, &self.unknown_tags).finish();
+        let t0 = self.probe.is_some();
+        let t10004 = self.health_report.is_some();
+        let t10005 = self.padding.is_some();
+        let t10006 = self.expected_cluster.is_some();
+        let t10007 = self.level != 0;
+        let mut tags = w.tags(
+            usize::from(t0)
+                + usize::from(t10004)
+                + usize::from(t10005)
+                + usize::from(t10006)
+                + usize::from(t10007),
+            &self.unknown_tags,
+        );
+        tags.field(t0, 0, |w| w.raw(self.probe.as_deref().unwrap_or_default()));
+        tags.field(t10004, 10004, |w| w.raw(self.health_report.as_deref().unwrap_or_default()));
+        tags.field(t10005, 10005, |w| w.raw(self.padding.as_deref().unwrap_or_default()));
+        tags.field(t10006, 10006, |w| w.raw(self.expected_cluster.as_deref().unwrap_or_default()));
+        tags.field(t10007, 10007, |w| w.i16(self.level));
+        tags.finish();
     }
 }
 
@@ -81,6 +125,14 @@ pub struct PeerHelloResponse {
     pub directory_id: Uuid,
     /// `Apis`, v0+.
     pub apis: Vec<PeerApi>,
+    /// `ClusterName`, v0+, nullable, tag 0.
+    pub cluster_name: Option<Bytes>,
+    /// `HealthReport`, v0+, nullable, tag 10004.
+    pub health_report: Option<Bytes>,
+    /// `Padding`, v0+, nullable, tag 10005.
+    pub padding: Option<Bytes>,
+    /// `Level`, v0+, tag 10007.
+    pub level: i16,
     /// Tagged fields of later versions.
     pub unknown_tags: UnknownTags,
 }
@@ -95,9 +147,22 @@ impl Message for PeerHelloResponse {
             node_id: r.i32()?,
             directory_id: r.uuid()?,
             apis: r.array(true, 7, |r| PeerApi::decode(r, v))?,
+            cluster_name: None,
+            health_report: None,
+            padding: None,
+            level: 0,
             unknown_tags: UnknownTags::default(),
         };
-        r.unknown_tags(&mut m.unknown_tags)?;
+        r.tags(&mut m.unknown_tags, |r, tag| {
+            match tag {
+                0 => m.cluster_name = Some(r.opaque()?),
+                10004 => m.health_report = Some(r.opaque()?),
+                10005 => m.padding = Some(r.opaque()?),
+                10007 => m.level = r.i16()?,
+                _ => return Ok(false),
+            }
+            Ok(true)
+        })?;
         Ok(m)
     }
 
@@ -109,7 +174,19 @@ impl Message for PeerHelloResponse {
         w.i32(self.node_id);
         w.uuid(self.directory_id);
         w.array(true, &self.apis, |w, x| x.encode(w, v));
-        w.tags(0, &self.unknown_tags).finish();
+        let t0 = self.cluster_name.is_some();
+        let t10004 = self.health_report.is_some();
+        let t10005 = self.padding.is_some();
+        let t10007 = self.level != 0;
+        let mut tags = w.tags(
+            usize::from(t0) + usize::from(t10004) + usize::from(t10005) + usize::from(t10007),
+            &self.unknown_tags,
+        );
+        tags.field(t0, 0, |w| w.raw(self.cluster_name.as_deref().unwrap_or_default()));
+        tags.field(t10004, 10004, |w| w.raw(self.health_report.as_deref().unwrap_or_default()));
+        tags.field(t10005, 10005, |w| w.raw(self.padding.as_deref().unwrap_or_default()));
+        tags.field(t10007, 10007, |w| w.i16(self.level));
+        tags.finish();
     }
 }
 

@@ -300,7 +300,8 @@ mod alter_partition {
                 broker_id: s.i32(),
                 broker_epoch: s.i64(),
                 topics: s.array(|s| RequestTopicData::sample(s, v)),
-                unknown_tags: s.tags(true, 0),
+                tier_changes: s.opt(true, |s| s.bytes()),
+                unknown_tags: s.tags(true, 10002),
             }
         }
     }
@@ -783,7 +784,10 @@ mod broker_heartbeat {
                 want_shut_down: s.bool(),
                 offline_log_dirs: if v >= 1 { s.array(|s| s.uuid()) } else { Vec::new() },
                 cordoned_log_dirs: if v >= 2 { s.opt(v >= 2, |s| s.array(|s| s.uuid())) } else { None },
-                unknown_tags: s.tags(true, 2),
+                unverified_brokers: s.opt(true, |s| s.bytes()),
+                load: s.opt(true, |s| s.bytes()),
+                traffic: s.opt(true, |s| s.bytes()),
+                unknown_tags: s.tags(true, 10008),
             }
         }
     }
@@ -818,7 +822,8 @@ mod broker_registration {
                 log_dirs: if v >= 2 { s.array(|s| s.uuid()) } else { Vec::new() },
                 previous_broker_epoch: if v >= 3 { s.i64() } else { -1 },
                 peer_listener: s.string(),
-                unknown_tags: s.tags(true, 10001),
+                settings: s.opt(true, |s| s.bytes()),
+                unknown_tags: s.tags(true, 10002),
             }
         }
     }
@@ -2015,7 +2020,10 @@ mod describe_health {
                 throttle_time_ms: s.i32(),
                 error_code: s.i16(),
                 findings: s.array(|s| DescribedFinding::sample(s, v)),
-                unknown_tags: s.tags(true, 0),
+                cluster_findings: s.opt(true, |s| s.bytes()),
+                sweep_age: s.opt(true, |s| s.bytes()),
+                scrub_age: s.opt(true, |s| s.bytes()),
+                unknown_tags: s.tags(true, 3),
             }
         }
     }
@@ -2040,7 +2048,9 @@ mod describe_log_dirs {
             let flexible = v >= 2;
             Self {
                 topics: s.opt(true, |s| s.array(|s| DescribableLogDirTopic::sample(s, v))),
-                unknown_tags: s.tags(flexible, 0),
+                read_rate: if v >= 2 { s.i64() } else { -1 },
+                tier_usage: if v >= 2 { s.opt(v >= 2, |s| s.bytes()) } else { None },
+                unknown_tags: s.tags(flexible, 10011),
             }
         }
     }
@@ -2057,7 +2067,8 @@ mod describe_log_dirs {
                 throttle_time_ms: s.i32(),
                 error_code: if v >= 3 { s.i16() } else { 0 },
                 results: s.array(|s| DescribeLogDirsResult::sample(s, v)),
-                unknown_tags: s.tags(flexible, 0),
+                read_rate: if v >= 2 { s.i64() } else { -1 },
+                unknown_tags: s.tags(flexible, 10002),
             }
         }
     }
@@ -2093,7 +2104,9 @@ mod describe_log_dirs {
                 partition_size: s.i64(),
                 offset_lag: s.i64(),
                 is_future_key: s.bool(),
-                unknown_tags: s.tags(flexible, 0),
+                read_rate: if v >= 2 { s.i64() } else { 0 },
+                tier_usage: if v >= 2 { s.opt(v >= 2, |s| s.bytes()) } else { None },
+                unknown_tags: s.tags(flexible, 10011),
             }
         }
     }
@@ -2165,7 +2178,13 @@ mod describe_mirror_links {
                 source_ends: s.array(|s| PartitionEnd::sample(s, v)),
                 compared: s.array(|s| ComparedPartition::sample(s, v)),
                 conflicts: s.array(|s| MirrorConflict::sample(s, v)),
-                unknown_tags: s.tags(true, 0),
+                omitted_notes: s.array(|s| MirrorConflict::sample(s, v)),
+                settings_notes: s.array(|s| MirrorConflict::sample(s, v)),
+                groups_notes: s.array(|s| MirrorConflict::sample(s, v)),
+                throttled_notes: s.array(|s| MirrorConflict::sample(s, v)),
+                copy_again_notes: s.array(|s| MirrorConflict::sample(s, v)),
+                cut_at_notes: s.array(|s| MirrorConflict::sample(s, v)),
+                unknown_tags: s.tags(true, 6),
             }
         }
     }
@@ -2696,7 +2715,8 @@ mod elect_leaders {
                 election_type: if v >= 1 { s.i8() } else { 0 },
                 topic_partitions: s.opt(true, |s| s.array(|s| TopicPartitions::sample(s, v))),
                 timeout_ms: s.i32(),
-                unknown_tags: s.tags(flexible, 0),
+                balance_by_traffic: if v >= 2 { s.opt(v >= 2, |s| s.bytes()) } else { None },
+                unknown_tags: s.tags(flexible, 10002),
             }
         }
     }
@@ -2713,7 +2733,9 @@ mod elect_leaders {
                 throttle_time_ms: s.i32(),
                 error_code: if v >= 1 { s.i16() } else { 0 },
                 replica_election_results: s.array(|s| ReplicaElectionResult::sample(s, v)),
-                unknown_tags: s.tags(flexible, 0),
+                traffic_plan: if v >= 2 { s.opt(v >= 2, |s| s.bytes()) } else { None },
+                traffic_refusal: if v >= 2 { s.opt(v >= 2, |s| s.bytes()) } else { None },
+                unknown_tags: s.tags(flexible, 10003),
             }
         }
     }
@@ -2975,8 +2997,9 @@ mod fetch {
                     Some(Vec::new())
                 },
                 preferred_read_replica: if v >= 11 { s.i32() } else { -1 },
+                repairs: if v >= 12 { s.opt(v >= 12, |s| s.bytes()) } else { None },
                 records: s.opt(true, |s| s.records()),
-                unknown_tags: s.tags(flexible, 3),
+                unknown_tags: s.tags(flexible, 10009),
             }
         }
     }
@@ -4107,7 +4130,12 @@ mod peer_hello {
                 host: s.string(),
                 port: s.u16(),
                 is_controller: s.bool(),
-                unknown_tags: s.tags(true, 0),
+                probe: s.opt(true, |s| s.bytes()),
+                health_report: s.opt(true, |s| s.bytes()),
+                padding: s.opt(true, |s| s.bytes()),
+                expected_cluster: s.opt(true, |s| s.bytes()),
+                level: s.i16(),
+                unknown_tags: s.tags(true, 10008),
             }
         }
     }
@@ -4120,7 +4148,11 @@ mod peer_hello {
                 node_id: s.i32(),
                 directory_id: s.uuid(),
                 apis: s.array(|s| PeerApi::sample(s, v)),
-                unknown_tags: s.tags(true, 0),
+                cluster_name: s.opt(true, |s| s.bytes()),
+                health_report: s.opt(true, |s| s.bytes()),
+                padding: s.opt(true, |s| s.bytes()),
+                level: s.i16(),
+                unknown_tags: s.tags(true, 10008),
             }
         }
     }
@@ -6040,7 +6072,8 @@ mod stored_metadata {
                 log_dirs: if v >= 3 { s.array(|s| s.uuid()) } else { Vec::new() },
                 cordoned_log_dirs: if v >= 4 { s.opt(v >= 4, |s| s.array(|s| s.uuid())) } else { None },
                 peer_listener: s.string(),
-                unknown_tags: s.tags(true, 10001),
+                settings: s.opt(true, |s| s.bytes()),
+                unknown_tags: s.tags(true, 10002),
             }
         }
     }
@@ -6076,6 +6109,7 @@ mod stored_metadata {
                 name: s.string(),
                 topic_id: s.uuid(),
                 implicit_factor: s.bool(),
+                restored_from: s.uuid(),
                 has_default_of_three: s.bool(),
                 unknown_tags: s.tags(true, 10003),
             }
@@ -6097,6 +6131,8 @@ mod stored_metadata {
                 directories: if v >= 1 { s.array(|s| s.uuid()) } else { Vec::new() },
                 eligible_leader_replicas: if v >= 2 { s.opt(v >= 2, |s| s.array(|s| s.i32())) } else { None },
                 last_known_elr: if v >= 2 { s.opt(v >= 2, |s| s.array(|s| s.i32())) } else { None },
+                preference: s.i8(),
+                unclean_epoch: s.i32(),
                 successor: s.i32(),
                 unknown_tags: s.tags(true, 10004),
             }
@@ -6244,7 +6280,7 @@ mod stored_metadata {
     }
     impl Sample for NoOpRecord {
         fn sample(s: &mut Sampler, _v: i16) -> Self {
-            Self { unknown_tags: s.tags(true, 0) }
+            Self { tier: s.opt(true, |s| s.bytes()), unknown_tags: s.tags(true, 10002) }
         }
     }
     impl Sample for RemoveUserScramCredentialRecord {

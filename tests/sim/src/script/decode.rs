@@ -77,6 +77,7 @@ impl Coder<'_> {
                 Some(bytes) => Value::Text(String::from_utf8(bytes.to_vec()).map_err(|e| e.to_string())?),
                 None => Value::Null,
             },
+            Type::Bytes if field.opaque => Value::of_bytes(input.rest),
             Type::Bytes => input.prefixed(flexible, 4)?.map_or(Value::Null, Value::of_bytes),
             Type::Records => match input.prefixed(flexible, 4)? {
                 Some(bytes) => records::decode(bytes)?,

@@ -103,6 +103,7 @@ impl Coder<'_> {
         match (ty, value) {
             (Type::Fixed(fixed), value) => out.fixed(*fixed, value),
             (Type::String, Value::Text(text)) => out.prefixed(flexible, text.as_bytes(), 2),
+            (Type::Bytes, _) if field.opaque => Err("a script cannot send an opaque field".into()),
             (Type::Bytes, Value::Text(text)) => out.prefixed(flexible, text.as_bytes(), 4),
             (Type::Bytes, Value::Struct(_)) => out.prefixed(flexible, &subscription(value)?, 4),
             (Type::Bytes | Type::Records, Value::Bytes(bytes)) => out.prefixed(flexible, bytes, 4),

@@ -6,13 +6,14 @@
 
 use crate::node::effects::{Effects, Input, LinkFailure};
 use crate::node::identity::{Address, Identity};
+use crate::node::report::{ProbeSize, Report};
 use crate::node::status::StatusBoard;
-use crate::peer::tags::{self, ProbeSize};
 use crate::peer::{LinkEvent, Links};
 use base::{BrokerId, Instant, Now, Rng, Span};
+use bytes::Bytes;
 use std::collections::BTreeMap;
 use wire::Message as _;
-use wire::peer_hello::PeerHelloResponse;
+use wire::peer_hello::{PeerHelloRequest, PeerHelloResponse};
 
 const PROBE_EVERY: Span = Span::from_secs(2);
 /// A link whose probe has no response for this long is opened again.
@@ -134,9 +135,9 @@ impl Prober {
             LinkEvent::Up { .. } => self.send(now, (to, ProbeSize::Small), board, fx),
             LinkEvent::Response { version, mut body, .. } => {
                 let response = PeerHelloResponse::decode(&mut body, version).ok();
-                let report = response.and_then(|response| tags::report(&response.unknown_tags));
+                let report = response.and_then(|response| Report::decode(&response.health_report?));
                 path.is_earlier_release = report.is_none();
-                report.into_iter().for_each(|(report, _)| board.received(to.0, now.mono, report));
+                report.into_iter().for_each(|report| board.received(to.0, now.mono, report));
                 match path.awaited.take() {
                     Some(ProbeSize::Full) => path.failing_since = None,
                     Some(ProbeSize::Small) | None => self.send(now, (to, ProbeSize::Full), board, fx),
@@ -149,8 +150,10 @@ impl Prober {
         let Some(path) = self.paths.get_mut(&to) else { return };
         (path.sent_at, path.awaited) = (now.mono, Some(size));
         path.failing_since.get_or_insert(now.mono);
-        let tags = tags::with_report(tags::of_probe(true), board.report(now.wall), size);
-        self.links.send_hello_with(to, tags, fx);
+        let (health_report, padding) = board.report(now.wall).into_fields(size);
+        let hello =
+            PeerHelloRequest { probe: Some(Bytes::new()), health_report, padding, ..Default::default() };
+        self.links.send_hello_with(to, hello, fx);
     }
 
     /// The nodes that are probed; some occur twice.

@@ -309,7 +309,6 @@ impl World {
             epoch,
             replayed,
             wants_fence,
-            settings: None,
             unverified: None,
             load: None,
             traffic: None,

@@ -61,7 +61,7 @@ fn balance(world: &mut World, rates: &Rates, options: Options) -> Plan {
     let Reply::TrafficPlan(Ok(plan)) = world.execute(Command::BalanceTraffic(options)) else {
         panic!("no plan")
     };
-    assert_eq!(Plan::from_tags(&Plan::to_tags(Ok(&plan))), Some(Ok(plan.clone())));
+    assert_eq!(Plan::decode(plan.encode().unwrap()), Ok(plan.clone()));
     plan
 }
 

@@ -27,18 +27,16 @@ fn upgraded() -> World {
 }
 
 #[test]
-fn a_crashed_broker_is_trusted_only_once_heartbeats_have_brought_the_settings() {
-    for settings in [None, Some(RegisteredSettings::default())] {
+fn a_crashed_broker_is_trusted_only_if_its_registration_has_settings() {
+    for has_settings in [false, true] {
         let mut world = upgraded();
-        for id in [0, 1] {
-            world.execute(Command::Heartbeat(Heartbeat {
-                settings: settings.clone(),
-                wants_fence: true,
-                ..heartbeat(id)
-            }));
+        for broker in world.image.clone().unwrap().brokers() {
+            let settings = has_settings.then(RegisteredSettings::default);
+            replay(&mut world, &Record::RegisterBroker(Registration { settings, ..(**broker).clone() }));
+            world.execute(Command::Heartbeat(Heartbeat { wants_fence: true, ..heartbeat(broker.id.0) }));
         }
         world.start(BrokerId(0));
-        assert_eq!(world.partition("t").leader.is_some(), settings.is_some());
+        assert_eq!(world.partition("t").leader.is_some(), has_settings);
     }
 }
 

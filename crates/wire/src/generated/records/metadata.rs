@@ -38,6 +38,8 @@ pub struct RegisterBrokerRecord {
     pub cordoned_log_dirs: Option<Vec<Uuid>>,
     /// `PeerListener`, v0+, tag 10000.
     pub peer_listener: Str,
+    /// `Settings`, v0+, nullable, tag 10001.
+    pub settings: Option<Bytes>,
     /// Tagged fields of later versions.
     pub unknown_tags: UnknownTags,
 }
@@ -57,6 +59,7 @@ impl Default for RegisterBrokerRecord {
             log_dirs: Vec::new(),
             cordoned_log_dirs: None,
             peer_listener: Str::EMPTY,
+            settings: None,
             unknown_tags: UnknownTags::default(),
         }
     }
@@ -78,6 +81,7 @@ impl Message for RegisterBrokerRecord {
             log_dirs: Vec::new(),
             cordoned_log_dirs: None,
             peer_listener: Str::EMPTY,
+            settings: None,
             unknown_tags: UnknownTags::default(),
         };
         r.tags(&mut m.unknown_tags, |r, tag| {
@@ -85,6 +89,7 @@ impl Message for RegisterBrokerRecord {
                 0 if v >= 3 => m.log_dirs = r.array(true, 16, Reader::uuid)?,
                 1 if v >= 4 => m.cordoned_log_dirs = r.opt_array(true, v >= 4, 16, Reader::uuid)?,
                 10000 => m.peer_listener = r.string(true)?,
+                10001 => m.settings = Some(r.opaque()?),
                 _ => return Ok(false),
             }
             Ok(true)
@@ -120,10 +125,15 @@ impl Message for RegisterBrokerRecord {
         let t0 = v >= 3 && !self.log_dirs.is_empty();
         let t1 = v >= 4 && self.cordoned_log_dirs.is_some();
         let t10000 = !self.peer_listener.is_empty();
-        let mut tags = w.tags(usize::from(t0) + usize::from(t1) + usize::from(t10000), &self.unknown_tags);
+        let t10001 = self.settings.is_some();
+        let mut tags = w.tags(
+            usize::from(t0) + usize::from(t1) + usize::from(t10000) + usize::from(t10001),
+            &self.unknown_tags,
+        );
         tags.field(t0, 0, |w| w.array(true, &self.log_dirs, |w, x| w.uuid(*x)));
         tags.field(t1, 1, |w| w.opt_array(true, self.cordoned_log_dirs.as_deref(), |w, x| w.uuid(*x)));
         tags.field(t10000, 10000, |w| w.string(true, &self.peer_listener));
+        tags.field(t10001, 10001, |w| w.raw(self.settings.as_deref().unwrap_or_default()));
         tags.finish();
     }
 }
@@ -245,6 +255,8 @@ pub struct TopicRecord {
     pub topic_id: Uuid,
     /// `ImplicitFactor`, v0+, tag 10000.
     pub implicit_factor: bool,
+    /// `RestoredFrom`, v0+, tag 10001.
+    pub restored_from: Uuid,
     /// `HasDefaultOfThree`, v0+, tag 10002.
     pub has_default_of_three: bool,
     /// Tagged fields of later versions.
@@ -258,12 +270,14 @@ impl Message for TopicRecord {
             name: r.string(true)?,
             topic_id: r.uuid()?,
             implicit_factor: false,
+            restored_from: Uuid::ZERO,
             has_default_of_three: false,
             unknown_tags: UnknownTags::default(),
         };
         r.tags(&mut m.unknown_tags, |r, tag| {
             match tag {
                 10000 => m.implicit_factor = r.bool()?,
+                10001 => m.restored_from = r.uuid()?,
                 10002 => m.has_default_of_three = r.bool()?,
                 _ => return Ok(false),
             }
@@ -277,9 +291,12 @@ impl Message for TopicRecord {
         w.string(true, &self.name);
         w.uuid(self.topic_id);
         let t10000 = self.implicit_factor;
+        let t10001 = self.restored_from != Uuid::ZERO;
         let t10002 = self.has_default_of_three;
-        let mut tags = w.tags(usize::from(t10000) + usize::from(t10002), &self.unknown_tags);
+        let mut tags =
+            w.tags(usize::from(t10000) + usize::from(t10001) + usize::from(t10002), &self.unknown_tags);
         tags.field(t10000, 10000, |w| w.bool(self.implicit_factor));
+        tags.field(t10001, 10001, |w| w.uuid(self.restored_from));
         tags.field(t10002, 10002, |w| w.bool(self.has_default_of_three));
         tags.finish();
     }
@@ -319,6 +336,10 @@ pub struct PartitionRecord {
     pub eligible_leader_replicas: Option<Vec<i32>>,
     /// `LastKnownElr`, v2+, nullable, tag 2.
     pub last_known_elr: Option<Vec<i32>>,
+    /// `Preference`, v0+, tag 10001.
+    pub preference: i8,
+    /// `UncleanEpoch`, v0+, tag 10002.
+    pub unclean_epoch: i32,
     /// `Successor`, v0+, tag 10003.
     pub successor: i32,
     /// Tagged fields of later versions.
@@ -341,6 +362,8 @@ impl Default for PartitionRecord {
             directories: Vec::new(),
             eligible_leader_replicas: None,
             last_known_elr: None,
+            preference: 0,
+            unclean_epoch: 0,
             successor: -1,
             unknown_tags: UnknownTags::default(),
         }
@@ -364,6 +387,8 @@ impl Message for PartitionRecord {
             directories: if v >= 1 { r.array(true, 16, Reader::uuid)? } else { Vec::new() },
             eligible_leader_replicas: None,
             last_known_elr: None,
+            preference: 0,
+            unclean_epoch: 0,
             successor: -1,
             unknown_tags: UnknownTags::default(),
         };
@@ -372,6 +397,8 @@ impl Message for PartitionRecord {
                 0 => m.leader_recovery_state = r.i8()?,
                 1 if v >= 2 => m.eligible_leader_replicas = r.opt_array(true, v >= 2, 4, Reader::i32)?,
                 2 if v >= 2 => m.last_known_elr = r.opt_array(true, v >= 2, 4, Reader::i32)?,
+                10001 => m.preference = r.i8()?,
+                10002 => m.unclean_epoch = r.i32()?,
                 10003 => m.successor = r.i32()?,
                 _ => return Ok(false),
             }
@@ -405,14 +432,23 @@ impl Message for PartitionRecord {
         let t0 = self.leader_recovery_state != 0;
         let t1 = v >= 2 && self.eligible_leader_replicas.is_some();
         let t2 = v >= 2 && self.last_known_elr.is_some();
+        let t10001 = self.preference != 0;
+        let t10002 = self.unclean_epoch != 0;
         let t10003 = self.successor != -1;
         let mut tags = w.tags(
-            usize::from(t0) + usize::from(t1) + usize::from(t2) + usize::from(t10003),
+            usize::from(t0)
+                + usize::from(t1)
+                + usize::from(t2)
+                + usize::from(t10001)
+                + usize::from(t10002)
+                + usize::from(t10003),
             &self.unknown_tags,
         );
         tags.field(t0, 0, |w| w.i8(self.leader_recovery_state));
         tags.field(t1, 1, |w| w.opt_array(true, self.eligible_leader_replicas.as_deref(), |w, x| w.i32(*x)));
         tags.field(t2, 2, |w| w.opt_array(true, self.last_known_elr.as_deref(), |w, x| w.i32(*x)));
+        tags.field(t10001, 10001, |w| w.i8(self.preference));
+        tags.field(t10002, 10002, |w| w.i32(self.unclean_epoch));
         tags.field(t10003, 10003, |w| w.i32(self.successor));
         tags.finish();
     }
@@ -1153,6 +1189,8 @@ impl Stored for RemoveAccessControlEntryRecord {
 /// The record of type 20, version 0, flexible.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct NoOpRecord {
+    /// `Tier`, v0+, nullable, tag 10001.
+    pub tier: Option<Bytes>,
     /// Tagged fields of later versions.
     pub unknown_tags: UnknownTags,
 }
@@ -1160,14 +1198,23 @@ pub struct NoOpRecord {
 impl Message for NoOpRecord {
     fn decode(r: &mut Reader, v: i16) -> Result<Self, DecodeError> {
         r.check_version(v, 0, 0)?;
-        let mut m = Self { unknown_tags: UnknownTags::default() };
-        r.unknown_tags(&mut m.unknown_tags)?;
+        let mut m = Self { tier: None, unknown_tags: UnknownTags::default() };
+        r.tags(&mut m.unknown_tags, |r, tag| {
+            match tag {
+                10001 => m.tier = Some(r.opaque()?),
+                _ => return Ok(false),
+            }
+            Ok(true)
+        })?;
         Ok(m)
     }
 
     fn encode(&self, w: &mut Writer, v: i16) {
         w.check_version(v, 0, 0);
-        w.tags(0, &self.unknown_tags).finish();
+        let t10001 = self.tier.is_some();
+        let mut tags = w.tags(usize::from(t10001), &self.unknown_tags);
+        tags.field(t10001, 10001, |w| w.raw(self.tier.as_deref().unwrap_or_default()));
+        tags.finish();
     }
 }
 

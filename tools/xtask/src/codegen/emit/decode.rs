@@ -73,6 +73,7 @@ fn read(field: &Field, laid: &Struct, module: &Module) -> String {
         (Type::Fixed(fixed), _) => format!("r.{}()?", value::method(*fixed)),
         (Type::String, false) => format!("r.string({f})?"),
         (Type::String, true) => format!("r.opt_string({f}, {n})?"),
+        (Type::Bytes, _) if field.opaque => "Some(r.opaque()?)".to_owned(),
         (Type::Bytes, false) => format!("r.bytes({f})?"),
         (Type::Bytes, true) => format!("r.opt_bytes({f}, {n})?"),
         (Type::Struct(name), false) => format!("{name}::decode(r, v)?"),

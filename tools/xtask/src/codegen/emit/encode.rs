@@ -108,6 +108,7 @@ fn write(field: &Field, laid: &Struct) -> String {
         (Type::Fixed(fixed), _) => format!("w.{}(self.{name});", value::method(*fixed)),
         (Type::String, false) => format!("w.string({f}, &self.{name});"),
         (Type::String, true) => format!("w.opt_string({f}, self.{name}.as_ref());"),
+        (Type::Bytes, _) if field.opaque => format!("w.raw(self.{name}.as_deref().unwrap_or_default());"),
         (Type::Bytes, false) => format!("w.bytes({f}, &self.{name});"),
         (Type::Bytes, true) => format!("w.opt_bytes({f}, self.{name}.as_ref());"),
         (Type::Records, _) => format!("w.opt_records({f}, self.{name}.as_ref());"),
