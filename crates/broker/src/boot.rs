@@ -266,13 +266,16 @@ fn start(
     let stored = RaftStore::open(&dir, (cluster_id, directory_id), boot.seed, now);
     let stored = stored.map_err(BootError::Metadata)?;
     let peer_address = boot.peer_address()?;
-    let node = Arc::new(node_of(boot.clone(), (cluster_name, directory_id), authorizer));
+    let is_migrating = stored.level().is_some_and(|level| level < cluster::PREVIOUS_LEVEL);
+    let node =
+        Arc::new(Node { is_migrating, ..node_of(boot.clone(), (cluster_name, directory_id), authorizer) });
     let identity = Identity {
         cluster_id: stored.image.cluster_id,
         node: node.config.node_id,
         directory: directory_id,
         address: peer_address,
         is_controller: node.config.roles.controller,
+        is_migrating,
         logins: Some(node.logins.clone()),
     };
     let mut shared = Shared::new(directories, &node.config.quotas, rng.fork(7));
@@ -350,6 +353,7 @@ fn node_of(boot: Boot, (cluster_id, directory_id): (String, Uuid), authorizer: A
         fixed: boot.fixed,
         cluster_id,
         directory_id,
+        is_migrating: false,
         directory: boot.directory,
         authorizer,
         secret: boot.secret,

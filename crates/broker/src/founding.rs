@@ -135,6 +135,7 @@ impl Founding {
             directory: own.directory,
             address: boot.peer_address()?,
             is_controller: boot.config.roles.controller,
+            is_migrating: false,
             logins: Some(logins.clone()),
         };
         Ok(Some(Self {

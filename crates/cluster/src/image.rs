@@ -21,9 +21,10 @@ use base::{BrokerId, PartitionIndex, ProducerId, TopicId, Uuid};
 use rpds::RedBlackTreeMapSync as Map;
 
 pub(crate) const OTTLA_VERSION: &str = "ottla.version";
-const LOST_TAILS_LEVEL: i16 = 13;
 /// The level of `ottla.version` that release 0.3.0 adds.
 pub const LEVEL_17: i16 = 17;
+/// The level of release 0.2.0, the only one from which a cluster is upgraded while it runs.
+pub const PREVIOUS_LEVEL: i16 = 16;
 
 /// A topic and its partitions.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -307,13 +308,6 @@ impl Image {
         self.features.get(name).copied().unwrap_or(0)
     }
 
-    /// Whether the level is finalized from which replicas flush abort markers and index the gaps that they copy, and partitions
-    /// record unclean elections.
-    #[must_use]
-    pub fn guards_lost_tails(&self) -> bool {
-        self.feature_level(OTTLA_VERSION) >= LOST_TAILS_LEVEL
-    }
-
     /// Whether no node can run release 0.2.0 any more. Until then, nodes write only its formats, and keep those of its
     /// defaults that they have to agree on.
     #[must_use]
@@ -347,7 +341,7 @@ impl Image {
         if config.durability == Durability::Replicated && !sets_durability(own) {
             config.durability = self.default_durability(broker, fixed);
         }
-        TopicConfig { guards_lost_tails: self.guards_lost_tails(), ..config }
+        config
     }
 
     /// Calls `use_layers` with the settings that apply to `broker`.

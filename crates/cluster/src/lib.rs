@@ -20,7 +20,7 @@ pub mod traffic;
 pub use delegation::{DelegationToken, DelegationTokens};
 pub use image::{
     AUDIT_TOPIC, DeletedTopic, Delta, FactorSource, IDEMPOTENCY_KEYS_TOPIC, Image, LEVEL_17, OFFSETS_TOPIC,
-    SCHEMAS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, Topic, is_internal,
+    PREVIOUS_LEVEL, SCHEMAS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, Topic, is_internal,
 };
 pub use quota::{QuotaEntity, QuotaKey, QuotaLimit, Quotas};
 pub use record::{Endpoint, Record, Registration, Resource};

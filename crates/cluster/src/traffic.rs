@@ -10,8 +10,6 @@ use bytes::Bytes;
 use core::cmp::Reverse;
 use wire::{Reader, Writer};
 
-/// The `ottla.version` from which partitions store the origin of their preferred leader.
-pub const TRAFFIC_LEVEL: i16 = 11;
 /// How many partitions a broker reports.
 pub const BUSIEST_MAX: usize = 128;
 /// A partition below this rate is not worth a leader change.

@@ -23,8 +23,6 @@ pub use undeleted::restored_end;
 pub use upstream::{Frontier, Upstream, Writer};
 pub use wire::alter_sql_job::AlterSqlJobRequest;
 
-/// The lowest `ottla.version` at which jobs run.
-pub const LEVEL_MIN: i16 = 16;
 /// The `ottla.version` from which definitions and job state have format 3. Below it, a job can fail over to release 0.2.0.
 pub const REVISION_LEVEL: i16 = 17;
 

@@ -5,7 +5,7 @@
 
 use crate::configs::{Changes, Retention};
 use crate::link::Link;
-use crate::node::{Node, TIMEOUT, records_history};
+use crate::node::{Node, TIMEOUT};
 use crate::{offsets, promotion};
 use base::PartitionIndex;
 use client::Transport as _;
@@ -38,7 +38,6 @@ pub(crate) async fn begin<N: Node>(
         .take(here.partitions.len())
         .filter_map(|index| view.replicas.get(&(here.id, PartitionIndex(index))));
     if may_be_promoted
-        || !records_history(&view)
         || set.contains_key(MIRROR_STATE_KEY)
         || here.partitions.len() > theirs.partitions.len()
         || replicas.any(|replica| replica.extent().1.0 > 0)

@@ -4,8 +4,7 @@ use base::{Instant, Span};
 use broker::{MirrorLinks, View};
 use client::core::Target;
 use client::{ClusterSettings, Transport};
-use cluster::config::{MIRROR_HISTORY_LEVEL, Overrides};
-use cluster::controller::OTTLA_VERSION;
+use cluster::config::Overrides;
 use std::sync::Arc;
 
 /// How long the own cluster may take to answer.
@@ -56,9 +55,4 @@ pub(crate) fn coordinator(node: &impl Node, group: &str) -> Target {
 pub(crate) fn is_in_charge(view: &View) -> bool {
     let serving = view.image.brokers().filter(|broker| !broker.fenced).map(|broker| broker.id);
     view.is_registered && serving.min() == Some(view.node.config.node_id)
-}
-
-/// Whether the controllers accept the topic keys that record origins, log starts and promotions.
-pub(crate) fn records_history(view: &View) -> bool {
-    view.image.feature_level(OTTLA_VERSION) >= MIRROR_HISTORY_LEVEL
 }

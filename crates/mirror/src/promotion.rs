@@ -6,7 +6,7 @@
 
 use crate::configs::{self, Changes, alter};
 use crate::link::Link;
-use crate::node::{Node, TIMEOUT, records_history};
+use crate::node::{Node, TIMEOUT};
 use base::Uuid;
 use broker::View;
 use broker::loggers::MIRRORS;
@@ -103,15 +103,13 @@ async fn promote<N: Node>(node: &N, view: &View, topic: &Topic) -> Result<(), St
         }
     }
     let mut changes: Changes = MIRROR_KEYS.iter().map(|key| ((*key).to_owned(), None)).collect();
-    if records_history(view) {
-        let set = view.image.overrides(ResourceKind::Topic, &topic.name);
-        let source = set.and_then(|set| set.get(MIRROR_SOURCE_ID_KEY)).map_or("", String::as_str);
-        let mut promoted = format!("{source}:{}", ends.into_values().collect::<Vec<_>>().join(","));
-        // Partitions that do not fit are compared by their batches alone.
-        while promoted.len() > STRING_BYTES_MAX {
-            promoted.truncate(promoted.rfind(',').unwrap_or(0));
-        }
-        changes.push((MIRROR_PROMOTED_KEY.to_owned(), Some(promoted)));
+    let set = view.image.overrides(ResourceKind::Topic, &topic.name);
+    let source = set.and_then(|set| set.get(MIRROR_SOURCE_ID_KEY)).map_or("", String::as_str);
+    let mut promoted = format!("{source}:{}", ends.into_values().collect::<Vec<_>>().join(","));
+    // Partitions that do not fit are compared by their batches alone.
+    while promoted.len() > STRING_BYTES_MAX {
+        promoted.truncate(promoted.rfind(',').unwrap_or(0));
     }
+    changes.push((MIRROR_PROMOTED_KEY.to_owned(), Some(promoted)));
     alter(node, &topic.name, changes).await
 }

@@ -3,7 +3,7 @@
 use crate::adoption::{self, Adoption};
 use crate::configs::{self, Changes, Configs, Retention, Rules, TOPICS_MAX, altered};
 use crate::link::{Link, SourceTopics};
-use crate::node::{Node, TIMEOUT, is_in_charge, records_history};
+use crate::node::{Node, TIMEOUT, is_in_charge};
 use crate::offsets::{self, Offsets};
 use crate::origins::{Origins, SourceLinks, source_links};
 use crate::restored;
@@ -281,12 +281,10 @@ impl<N: Node> Pass<'_, N> {
         if !topic.id.is_zero() {
             own.push((MIRROR_SOURCE_ID_KEY, Some(topic.id.to_string())));
         }
-        if records_history(view) {
-            let mut origins = Origins::of(theirs, self.links.as_ref()).known;
-            origins.retain(|id| *id != link.source_cluster);
-            origins.push(&link.source_cluster);
-            own.push((MIRROR_ORIGINS_KEY, Some(origins.join(","))));
-        }
+        let mut origins = Origins::of(theirs, self.links.as_ref()).known;
+        origins.retain(|id| *id != link.source_cluster);
+        origins.push(&link.source_cluster);
+        own.push((MIRROR_ORIGINS_KEY, Some(origins.join(","))));
         let fewer = own_replicas.filter(|own| *own < source_replicas);
         followed
             .differences
@@ -304,7 +302,7 @@ impl<N: Node> Pass<'_, N> {
         let trimmed =
             topic.partitions.iter().filter(|part| starts.get(&(topic.name.clone(), part.index)) != Some(&0));
         let trimmed = trimmed.map(|part| part.index.to_string()).collect::<Vec<_>>().join(",");
-        if records_history(&self.view) && trimmed.len() <= STRING_BYTES_MAX {
+        if trimmed.len() <= STRING_BYTES_MAX {
             set.push((MIRROR_TRIMMED_KEY.to_owned(), Some(trimmed)));
         }
         let config = |(key, value): (String, Option<String>)| CreatableTopicConfig {

@@ -512,7 +512,7 @@ impl Inner {
         let appended = self.log.append(batches, origin, leader.epoch, now);
         let appended = appended.map_err(|error| refusal(error, committed))?;
         let has_abort = !matches!(origin, Origin::Client { .. }) && flusher::has_abort_marker(batches);
-        if has_abort && self.config.guards_lost_tails {
+        if has_abort {
             leader.require_flush(appended.end);
         }
         let moved = leader.appended(self.log.end());

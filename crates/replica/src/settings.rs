@@ -27,7 +27,7 @@ pub(crate) fn log_config(config: &TopicConfig, producer_expiration: Span) -> Log
         deletes: config.cleanup.delete,
         compacts: config.cleanup.compact,
         is_flushed: config.durability == Durability::Flushed,
-        has_indexed_gaps: config.guards_lost_tails,
+        has_indexed_gaps: config.has_indexed_gaps,
         delete_retention: config.delete_retention,
         producer_expiration,
         segment_jitter: config.segment_jitter,

@@ -3,8 +3,7 @@
 
 use crate::names::Place;
 use base::{EndOffset, PartitionIndex};
-use cluster::controller::OTTLA_VERSION;
-use cluster::tier::{CATALOG_COMMITS_LEVEL, ManifestName, Phase, Tier, TierId, Tiers};
+use cluster::tier::{ManifestName, Phase, Tier, TierId, Tiers};
 use cluster::{Image, fields};
 
 /// The content of the object `catalog`.
@@ -77,8 +76,7 @@ impl Catalog {
         let active = image.tiers.iter().filter(|tier| tier.phase == Phase::Active).map(|tier| tier.id);
         let places = active
             .flat_map(|tier| image.tiers.partitions(tier).map(move |partition| Place { tier, partition }));
-        let commits = (image.feature_level(OTTLA_VERSION) >= CATALOG_COMMITS_LEVEL)
-            .then(|| places.filter_map(commit).collect());
+        let commits = Some(places.filter_map(commit).collect());
         Self { tiers: image.tiers.iter().filter_map(entry).collect(), commits }
     }
 }

@@ -47,14 +47,6 @@ impl Dial for ThroughNode {
     }
 }
 
-/// A job waits in a cluster that is not yet at the level of the previous release.
-pub(crate) fn require_level(task: &jobs::protocol::Task) -> Result<(), Stop> {
-    if task.level < jobs::LEVEL_MIN {
-        return Err(Stop::Retry(format!("jobs need ottla.version {}: {FINALIZE}", jobs::LEVEL_MIN)));
-    }
-    Ok(())
-}
-
 impl Cluster {
     /// It connects when it is first used.
     pub(crate) fn new(cluster: &protocol::Cluster) -> Result<Self> {

@@ -347,7 +347,6 @@ impl Manager<'_> {
         }
         definition.format = Some(2);
         definition.untyped.clear();
-        self.require_level(jobs::LEVEL_MIN, "a job")?;
         for (key, value) in options {
             let has = |parameter: &str| key == "url" && value.contains(parameter);
             let is_mode =

@@ -66,12 +66,6 @@ pub async fn promote(
         }
     };
     let mut rejected = set_state(cluster, &waiting, Some(MIRROR_PROMOTING_PLANNED), patience).await;
-    // A controller of an earlier release has only the unconditional request, and no rollback to race with.
-    let old: Topics = rejected
-        .extract_if(.., |_, (code, _)| *code == ErrorCode::InvalidConfig)
-        .map(|(name, _)| name)
-        .collect();
-    rejected.extend(set_state(cluster, &old, Some(MIRROR_PROMOTING), patience).await);
     if !rejected.is_empty()
         && let Ok(now) = cluster.status().await
     {

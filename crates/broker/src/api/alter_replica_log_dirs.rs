@@ -12,8 +12,8 @@ use crate::node::request::{EncodedFrame, RawRequest};
 use crate::node::view::View;
 use crate::reactor::Reactor;
 use base::{Now, PartitionIndex, Uuid};
-use cluster::config::{STORAGE_LEVEL, is_same_dir};
-use cluster::controller::{OTTLA_VERSION, Reply};
+use cluster::config::is_same_dir;
+use cluster::controller::Reply;
 use std::collections::BTreeMap;
 use wire::alter_replica_log_dirs::{
     AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult, AlterReplicaLogDirsRequest,
@@ -84,10 +84,7 @@ fn target(view: &View, directories: &Directories, path: &str) -> Target {
     let mut all = directories.all().iter().zip(view.cordons());
     let found = all.find(|(directory, _)| is_same_dir(&directory.path, path));
     let (directory, is_cordoned) = found.ok_or(ErrorCode::LogDirNotFound)?;
-    let (id, dir) = directory.online().ok_or(ErrorCode::KafkaStorageError)?;
-    if !directories.is_first(dir) && view.image.feature_level(OTTLA_VERSION) < STORAGE_LEVEL {
-        return Err(ErrorCode::UnsupportedVersion);
-    }
+    let (id, _) = directory.online().ok_or(ErrorCode::KafkaStorageError)?;
     Ok((id, is_cordoned))
 }
 

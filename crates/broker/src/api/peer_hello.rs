@@ -5,7 +5,7 @@ use super::{Api, Malformed, NODE, Need};
 use crate::node::authorizer::{CLUSTER_NAME, Operation, ResourceType};
 use crate::node::caller::{Caller, Principal};
 use crate::node::effects::Effects;
-use crate::node::identity::{Address, Identity};
+use crate::node::identity::{Address, Identity, MIXED_RELEASES};
 use crate::node::refusals::Joiner;
 use crate::node::report::{ProbeSize, Report};
 use crate::node::request::{EncodedFrame, RawRequest};
@@ -66,6 +66,8 @@ pub(super) fn handle(
              controller.quorum.bootstrap.servers. If there are none, stop all nodes, and run `ottla cluster recover DIR --dry-run` on a broker"
         );
         PeerHelloResponse { cluster_id: own, ..refused(ErrorCode::InconsistentClusterId, message) }
+    } else if node.is_migrating && request.level == 0 {
+        refused(ErrorCode::UnsupportedVersion, MIXED_RELEASES.to_owned())
     } else if route == Route::Broker
         && (!is_probe || report.is_some())
         && reactor.view.image.feature_level(OTTLA_VERSION) < INTER_BROKER_LEVEL
@@ -81,6 +83,7 @@ pub(super) fn handle(
             directory: request.directory_id,
             address: Address::of_quorum(&request.host, request.port),
             is_controller: request.is_controller,
+            is_migrating: false,
             logins: None,
         };
         if !is_probe || report.is_some() {
@@ -93,6 +96,7 @@ pub(super) fn handle(
             cluster_id: own,
             node_id: node.config.node_id.0,
             directory_id: node.directory_id,
+            level: cluster::LEVEL_17,
             ..PeerHelloResponse::default()
         };
         if let Some(report) = report {

@@ -194,6 +194,7 @@ impl Callers {
         reply.send(&PeerHelloResponse {
             node_id: self.own.node.0,
             directory_id: self.own.directory,
+            level: cluster::LEVEL_17,
             apis: api::api_versions_for_nodes(),
             cluster_name: self.cluster_name.clone().map(Into::into),
             ..PeerHelloResponse::default()

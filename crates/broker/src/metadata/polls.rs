@@ -12,8 +12,8 @@ use crate::protocol::peer_poll::response as poll_response;
 use base::{BrokerId, Instant, Now, Span};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
+use wire::Message as _;
 use wire::peer_poll::{PeerPollRequest, PeerPollResponse};
-use wire::{ApiKey, Message as _};
 
 /// How long a request waits for messages.
 const HOLD_MAX: Span = Span::from_millis(500);
@@ -143,13 +143,10 @@ impl Metadata {
                 }
             }
         }
-        // A controller of an earlier release connects to this node instead.
-        if self.peers.side_links.served(Side::Poll(node), ApiKey::PeerPoll).is_some() {
-            let takes_links = self.node.config.peers.takes_quorum_links();
-            let request = PeerPollRequest { takes_links, ..PeerPollRequest::default() };
-            let _not_up = self.peers.side_links.send_request(Side::Poll(node), &request, fx);
-            self.peers.polls.deadlines.insert(node, now.mono + RESPONSE_TIMEOUT);
-        }
+        let takes_links = self.node.config.peers.takes_quorum_links();
+        let request = PeerPollRequest { takes_links, ..PeerPollRequest::default() };
+        let _not_up = self.peers.side_links.send_request(Side::Poll(node), &request, fx);
+        self.peers.polls.deadlines.insert(node, now.mono + RESPONSE_TIMEOUT);
     }
 
     /// Reconnects when a poll times out, because the connection may be half-open.

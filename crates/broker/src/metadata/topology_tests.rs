@@ -94,7 +94,7 @@ fn isr_len(cluster: &TestCluster) -> usize {
 
 fn finalize(cluster: &mut TestCluster, through: usize) -> Option<String> {
     let update =
-        FeatureUpdateKey { feature: OTTLA_VERSION.into(), max_version_level: 5, ..Default::default() };
+        FeatureUpdateKey { feature: OTTLA_VERSION.into(), max_version_level: 17, ..Default::default() };
     let response = cluster.call(
         through,
         2,
@@ -233,7 +233,10 @@ fn an_upgraded_cluster_switches_its_listener_once_all_brokers_have_logged_in() {
     cluster.edit_file(2, account, ACCOUNT);
     cluster.start(2);
     cluster.run(6_000);
+    assert_eq!(cluster.node(3).unwrap().view().image.feature_level(OTTLA_VERSION), cluster::PREVIOUS_LEVEL);
     cluster.dialled.clear();
+    cluster.kill(2, 100);
+    cluster.start(2);
     assert_eq!(finalize(&mut cluster, 3), None);
     assert_eq!(replication_listeners(&mut cluster), ["PLAINTEXT"].into());
     cluster.run(40_000);

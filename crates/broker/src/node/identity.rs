@@ -17,9 +17,15 @@ pub struct Identity {
     pub(crate) address: Address,
     /// It has the role of a controller, so it can become a voter.
     pub(crate) is_controller: bool,
+    /// See [`Node::is_migrating`](super::view::Node::is_migrating); false for another node.
+    pub(crate) is_migrating: bool,
     /// The accounts of this node; `None` for another one.
     pub(crate) logins: Option<Arc<NodeLogins>>,
 }
+
+/// Why a node that migrates its directory has no link to a node that does not send its level.
+pub(crate) const MIXED_RELEASES: &str = "a rolling upgrade needs a cluster that has finalized ottla.version=16 on release 0.2.0. \
+    This one has not, so stop all nodes of earlier releases, and start them on the new one";
 
 /// The address of a node's listener for other nodes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -129,6 +129,21 @@ pub(crate) struct Stored {
     pub(crate) image: Image,
 }
 
+impl Stored {
+    /// The last `ottla.version` on disk, committed or not. `None` before a cluster has finalized its first features.
+    pub(crate) fn level(&self) -> Option<i16> {
+        let entries = self.start.entries.iter().filter(|entry| entry.kind == quorum::EntryKind::Normal);
+        let records = entries
+            .filter_map(|entry| cluster::record_codec::decode_entry(entry.data.clone()).ok())
+            .flatten();
+        let mut image = self.image.clone();
+        for record in records.filter(|record| matches!(record, cluster::Record::FeatureLevel { .. })) {
+            image.replay(&record, &mut cluster::Delta::default());
+        }
+        image.features().next().map(|_| image.feature_level(cluster::controller::OTTLA_VERSION))
+    }
+}
+
 impl RaftStore {
     /// Opens the quorum's files. An empty directory becomes a cluster of one node.
     pub(crate) fn open(

@@ -41,6 +41,9 @@ pub struct Node {
     pub cluster_id: String,
     /// The data directory's id.
     pub directory_id: Uuid,
+    /// It has started on a directory from before the previous release, or one that was not finalized there. Such a node
+    /// writes formats that its old peers may not read, so it links only to nodes of its own release.
+    pub is_migrating: bool,
     /// The data directory's path.
     pub directory: String,
     /// Decides what clients may do.

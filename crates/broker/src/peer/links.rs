@@ -8,7 +8,7 @@
 mod login;
 
 use crate::node::effects::{Dial, Effects, Input, Level, LinkFailure, LinkId};
-use crate::node::identity::{Address, Identity};
+use crate::node::identity::{Address, Identity, MIXED_RELEASES};
 use auth::sasl::Client;
 use auth::sasl::scram::SaltedPassword;
 use base::{BrokerId, Instant, Rng, Span, Uuid, hit, planted};
@@ -294,6 +294,7 @@ impl<K: Copy + Ord + std::fmt::Debug> Links<K> {
             host: address.host.as_str().into(),
             port: address.port,
             is_controller: *is_controller,
+            level: cluster::LEVEL_17,
             ..extra
         };
         self.send_opening(to, 0, &hello, fx);
@@ -366,6 +367,9 @@ impl<K: Copy + Ord + std::fmt::Debug> Links<K> {
         let (own, theirs) = (self.own.cluster_id, hello.cluster_id);
         if own != theirs && !own.is_zero() && !theirs.is_zero() && !planted!(E12) {
             return Err(format!("it belongs to cluster {theirs}, and this node to {own}"));
+        }
+        if self.own.is_migrating && hello.level == 0 {
+            return Err(MIXED_RELEASES.to_owned());
         }
         if let Some(link) = self.links.get_mut(&to) {
             if !matches!(link.state, State::Up(_)) {

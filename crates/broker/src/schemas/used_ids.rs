@@ -11,11 +11,10 @@ use crate::node::owner::Owner;
 use crate::protocol::schema_ids;
 use base::{EndOffset, Instant, Now, Span};
 use cluster::SCHEMAS_TOPIC;
-use cluster::config::{STORAGE_LEVEL, SchemaIds};
-use cluster::controller::OTTLA_VERSION;
+use cluster::config::SchemaIds;
 use replica::Isolation;
 
-/// When a copy that has not arrived in the metadata is sent again. A controller of an earlier release rejects it.
+/// When a copy that has not arrived in the metadata is sent again.
 const RETRY_AFTER: Span = Span::from_secs(10);
 /// How often the log start offset is checked while retention applies to the topic.
 const WATCH_EVERY: Span = Span::from_secs(1);
@@ -37,7 +36,7 @@ impl Schemas {
     pub(super) fn save_used_ids(&mut self, now: Now, fx: &mut Effects) {
         self.take_committed_ids();
         let UsedIds { unsaved, sent, .. } = &mut self.used_ids;
-        if unsaved.0.is_empty() || self.view.image.feature_level(OTTLA_VERSION) < STORAGE_LEVEL {
+        if unsaved.0.is_empty() {
             return;
         }
         let saved = SchemaIds::of(&self.view.image);

@@ -102,6 +102,7 @@ fn view(sasl: SaslConfig) -> View {
         fixed,
         cluster_id: String::new(),
         directory_id: Uuid::ZERO,
+        is_migrating: false,
         directory: String::new(),
         authorizer: Arc::new(AllowAll),
         secret: NodeSecret::new([1; 32]),

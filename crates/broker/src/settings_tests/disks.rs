@@ -126,27 +126,6 @@ fn a_wildcard_cordons_a_broker() {
 }
 
 #[test]
-fn only_the_first_directory_is_used_until_the_upgrade_is_finalized() {
-    let mut site = Site::start(&["log.dirs=data,second test.ottla.version=6"]);
-    site.create("t", &[1], "");
-    assert!(
-        site.move_to("second") == ErrorCode::UnsupportedVersion
-            && site.has_logged("Only the first of log.dirs")
-    );
-    assert_eq!(spread(site, 4), [4, 0]);
-}
-
-#[test]
-fn a_journal_is_used_only_once_the_upgrade_is_finalized() {
-    for (level, has_journal) in [(7, false), (8, true)] {
-        let mut site = Site::start(&[&format!("test.ottla.version={level}")]);
-        site.create("t", &[1], "");
-        site.fill(30, 100);
-        assert_eq!(site.disk(1).length("journal").is_ok(), has_journal, "level {level}");
-    }
-}
-
-#[test]
 fn a_leader_and_a_follower_move_while_records_are_written() {
     let mut site = Site::with_topic("replica.alter.log.dirs.io.max.bytes.per.second=1000000", &[1, 2]);
     site.fill(30, 100_000);

@@ -5,8 +5,7 @@ use crate::node::effects::{Effects, Level};
 use crate::node::job::{Fate, Survey, Surveyed, Upkeep};
 use crate::node::view::ViewChanges;
 use base::{Instant, Now, Span, Uuid};
-use cluster::config::{JOURNAL_LEVEL, STORAGE_LEVEL, is_balanced};
-use cluster::controller::OTTLA_VERSION;
+use cluster::config::is_balanced;
 use seglog::dir::JournalPlan;
 use std::sync::PoisonError;
 use std::sync::atomic::Ordering;
@@ -31,13 +30,12 @@ impl Disks {
 }
 
 impl Storage {
-    /// Lets the directories use journals and store arrival times, once no rollback can bring a release without them.
+    /// Lets the directories use journals, and store arrival times once no rollback can bring a release without them.
     pub(super) fn use_finalized_formats(&mut self) {
         if self.image.has_level_17() && !std::mem::replace(&mut self.disks.stores_arrivals, true) {
             self.shared.directories.online().for_each(|dir| dir.store_arrivals());
         }
-        let is_finalized = |_: &mut _| self.image.feature_level(OTTLA_VERSION) >= JOURNAL_LEVEL;
-        if let Some(plan) = self.disks.journal.take_if(is_finalized) {
+        if let Some(plan) = self.disks.journal.take() {
             self.shared.directories.online().for_each(|dir| dir.use_journal(plan));
         }
     }
@@ -45,8 +43,7 @@ impl Storage {
     /// The directories that are online and not cordoned. If there are none, a replica that the controller has assigned anyway goes to
     /// the first.
     pub(super) fn directories_for_new_replicas(&self) -> Vec<Uuid> {
-        let count = if self.image.feature_level(OTTLA_VERSION) >= STORAGE_LEVEL { usize::MAX } else { 1 };
-        let all = self.shared.directories.all().iter().zip(self.view.cordons()).take(count);
+        let all = self.shared.directories.all().iter().zip(self.view.cordons());
         all.filter(|(_, is_cordoned)| !is_cordoned)
             .filter_map(|(directory, _)| Some(directory.online()?.0))
             .collect()
@@ -111,12 +108,6 @@ impl Storage {
         }
         if now.mono < self.disks.next_survey {
             return fx.wake(self.disks.next_survey);
-        }
-        if self.disks.next_survey == Instant::ZERO
-            && self.shared.directories.are_several()
-            && self.image.feature_level(OTTLA_VERSION) < STORAGE_LEVEL
-        {
-            fx.log(Level::Warn, "Only the first of log.dirs gets replicas until the upgrade is finalized (ottla cluster upgrade)");
         }
         (self.disks.is_surveying, self.disks.next_survey) = (true, now.mono + SURVEY_EVERY);
         let mut allowed = self.directories_for_new_replicas();

@@ -180,7 +180,8 @@ pub(super) struct Target<'a> {
 impl Target<'_> {
     /// The settings of a topic. Topics with the same settings share them.
     fn config(&self, topic: &str) -> Arc<TopicConfig> {
-        let config = self.image.topic_config(topic, self.node.config.node_id, &self.node.fixed);
+        let mut config = self.image.topic_config(topic, self.node.config.node_id, &self.node.fixed);
+        config.has_indexed_gaps = !self.node.is_migrating;
         let mut latest = self.latest_config.borrow_mut();
         if let Some(latest) = latest.as_ref().filter(|latest| ***latest == config) {
             return latest.clone();

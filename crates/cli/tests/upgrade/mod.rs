@@ -32,6 +32,8 @@ use serde_json::json;
 use std::collections::BTreeMap;
 use std::process::Command;
 
+const RELEASED_LEVEL: i64 = 16;
+
 #[test]
 fn a_directory_of_level_0_is_complete_before_and_after_the_upgrade() {
     upgrade_from(0);
@@ -54,46 +56,46 @@ fn a_directory_of_level_3_is_complete_before_and_after_the_upgrade() {
 
 #[test]
 fn a_directory_of_level_8_is_complete_before_and_after_the_upgrade() {
-    open_and_finalize(8);
+    upgrade_from(8);
 }
 
 #[test]
 fn a_directory_of_level_9_is_complete_before_and_after_the_upgrade() {
-    open_and_finalize(9);
+    upgrade_from(9);
 }
 
 #[test]
 fn a_directory_of_level_10_is_complete_before_and_after_the_upgrade() {
-    open_and_finalize(10);
+    upgrade_from(10);
 }
 
 #[test]
 fn a_directory_of_level_11_is_complete_before_and_after_the_upgrade() {
-    open_and_finalize(11);
+    upgrade_from(11);
 }
 
 #[test]
 fn a_directory_of_level_12_is_complete_before_and_after_the_upgrade() {
-    open_and_finalize(12);
+    upgrade_from(12);
 }
 
 #[test]
 fn a_directory_of_level_13_is_complete_before_and_after_the_upgrade() {
-    open_and_finalize(13);
+    upgrade_from(13);
 }
 
 #[test]
 fn a_directory_of_level_14_is_complete_before_and_after_the_upgrade() {
-    open_and_finalize(14);
+    upgrade_from(14);
 }
 
 #[test]
 fn a_directory_of_level_15_is_complete_before_and_after_the_upgrade() {
-    open_and_finalize(15);
+    upgrade_from(15);
 }
 
 #[test]
-fn verify_names_the_limit_of_an_earlier_catalog_until_the_upgrade_is_finalized() {
+fn verify_names_the_limit_of_an_earlier_catalog_until_a_node_has_migrated_it() {
     for (level, limitations) in [(14, 1), (15, 0)] {
         let directory = Directory::unpack(level);
         let verify = || {
@@ -104,8 +106,7 @@ fn verify_names_the_limit_of_an_earlier_catalog_until_the_upgrade_is_finalized()
             serde_json::from_str::<serde_json::Value>(&out).unwrap()["limitations"].as_array().unwrap().len()
         };
         assert_eq!(verify(), limitations);
-        let node = directory.start();
-        node.ok("cluster upgrade --finalize");
+        let _node = directory.start();
         eventually(verify, |count| *count == 0);
     }
 }
@@ -113,17 +114,8 @@ fn verify_names_the_limit_of_an_earlier_catalog_until_the_upgrade_is_finalized()
 /// The level after it has no archive, because its formats can change until its release.
 #[test]
 fn a_directory_of_the_last_release_is_complete_before_and_after_the_upgrade() {
-    const RELEASED_LEVEL: i64 = 16;
     assert!(newest()[OTTLA_VERSION] <= RELEASED_LEVEL + 1, "archive the level of the last release");
-    open_and_finalize(RELEASED_LEVEL);
-}
-
-fn open_and_finalize(level: i64) {
-    let directory = Directory::unpack(level);
-    let (contents, node) = (Contents::read(&directory), directory.start());
-    assert_eq!(levels(&node)[OTTLA_VERSION], level);
-    contents.check(&node);
-    finalize(&directory, &contents, node);
+    upgrade_from(RELEASED_LEVEL);
 }
 
 fn upgrade_from(level: i64) {
@@ -133,20 +125,10 @@ fn upgrade_from(level: i64) {
 
     let node = directory.start();
     contents.check(&node);
-    let mut expected = levels(&node);
-    assert_eq!(expected[OTTLA_VERSION], level);
+    let expected = eventually(|| levels(&node), |levels| levels[OTTLA_VERSION] == RELEASED_LEVEL);
     let planned = node.json("cluster upgrade --finalize --dry-run");
-    let change = json!({"name": OTTLA_VERSION, "from": level, "to": newest()[OTTLA_VERSION]});
+    let change = json!({"name": OTTLA_VERSION, "from": RELEASED_LEVEL, "to": newest()[OTTLA_VERSION]});
     assert!(planned["changes"].as_array().unwrap().contains(&change), "{planned}");
-    node.ok("cluster upgrade --feature ottla.version=4 --dry-run");
-    let node = check_levels_across_a_restart(&directory, node, &expected);
-    assert_eq!(node.run("role create early", "").is_ok(), level >= 3);
-    if level >= 3 {
-        node.ok("role delete early");
-    }
-
-    node.ok("cluster upgrade --feature ottla.version=4");
-    expected.insert(OTTLA_VERSION.to_owned(), 4);
     let node = check_levels_across_a_restart(&directory, node, &expected);
     assert_eq!(node.json("cluster upgrade")["upgrade_finalized"], false);
     finalize(&directory, &contents, node);

@@ -49,11 +49,6 @@ fn continue_jobs(level: i64) {
     crate::harness::require_worker();
     let directory = Directory::unpack(level);
     let node = directory.start();
-    if level < 16 {
-        let refused = node.run("sql", "CREATE TABLE sorted AS SELECT page FROM visits ORDER BY $rowtime");
-        assert!(refused.unwrap_err().contains("needs ottla.version 16"));
-        node.ok("cluster upgrade --finalize");
-    }
     node.run("produce visits", VISITS).unwrap();
     node.run("produce pages", r#"{"page": "b", "title": "Blog"}"#).unwrap();
     let results = [

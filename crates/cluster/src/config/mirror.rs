@@ -34,8 +34,6 @@ pub const MIRROR_SKIPPED_KEY: &str = "ottla.mirror.skipped";
 /// The topic key with the partitions whose source did not begin at offset 0 when mirroring began.
 pub const MIRROR_TRIMMED_KEY: &str = "ottla.mirror.trimmed.partitions";
 
-/// The `ottla.version` from which every controller accepts [`MIRROR_RETENTION_KEY`] and the topic keys that came with it.
-pub const MIRROR_HISTORY_LEVEL: i16 = 4;
 /// The key of a link that says what may delete records of its mirror topics.
 pub const MIRROR_RETENTION_KEY: &str = "retention.policy";
 /// The value of [`MIRROR_RETENTION_KEY`] that new links get.

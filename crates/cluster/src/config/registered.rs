@@ -128,7 +128,7 @@ impl RegisteredSettings {
         self.0.get(INTER_BROKER_KEY).map(String::as_str)
     }
 
-    /// What is assumed of a broker of an earlier release: it has the settings of the controller, but it may acknowledge
+    /// What is assumed if a stored registration has no settings: the broker has the settings of the controller, but it may acknowledge
     /// without a flush, and it allows no unclean election.
     pub(crate) fn assumed(controller: &Overrides) -> Self {
         let mut assumed = Self::of(controller);

@@ -10,12 +10,6 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::net::IpAddr;
 
-/// The `ottla.version` from which every node reads jobs.
-pub const SQL_JOBS_LEVEL: i16 = 6;
-/// The one from which every node passes commands to its workers.
-pub const SQL_COMMANDS_LEVEL: i16 = 10;
-/// The one from which every node keeps the former sources of a job, and protects their secrets.
-pub(crate) const FORMER_SOURCES_LEVEL: i16 = 11;
 /// The keys of a former revision are `former.REVISION.KEY`.
 const FORMER: &str = "former.";
 

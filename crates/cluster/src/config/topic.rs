@@ -57,8 +57,8 @@ pub enum TimestampType {
 pub struct TopicConfig {
     /// When a record counts as safe.
     pub durability: Durability,
-    /// The cluster has finalized the feature level for that (ADR 0054).
-    pub guards_lost_tails: bool,
+    /// Every gap in the log has an index entry. A directory from before `ottla.version` 13 can lack some.
+    pub has_indexed_gaps: bool,
     /// What happens to old segments.
     pub cleanup: Cleanup,
     /// What batches are stored with.
@@ -133,7 +133,7 @@ impl TopicConfig {
         let get = Getter { layers, topic };
         Self {
             durability: layers.durability(topic),
-            guards_lost_tails: false,
+            has_indexed_gaps: true,
             cleanup: get.cleanup(),
             compression: get.compression(),
             timestamp_type: get.timestamp_type(),

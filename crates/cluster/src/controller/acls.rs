@@ -27,9 +27,6 @@ pub(super) fn create(
     if !soft.has_acls {
         return Reply::Changed(alloc::vec![Err(disabled()); count]);
     }
-    if let Err(refusal) = super::brokers::check_security(image) {
-        return Reply::Changed(alloc::vec![Err(refusal); count]);
-    }
     let mut added = BTreeSet::new();
     let mut check = |acl: Outcome<Acl>| {
         let acl = acl?;

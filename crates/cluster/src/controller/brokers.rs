@@ -4,6 +4,7 @@ use super::{Outcome, PRODUCER_ID_BLOCK, Refusal, Reply, VolatileState};
 use crate::config::{INTER_BROKER_LEVEL, first_producer_id_at};
 use crate::image::Image;
 use crate::record::{Record, Registration};
+use crate::{LEVEL_17, PREVIOUS_LEVEL};
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -13,14 +14,8 @@ use wire::ErrorCode;
 /// The feature that switches consumer groups of KIP-848 on.
 pub const GROUP_VERSION: &str = "group.version";
 
-/// Our own feature, which switches on what Kafka has no feature for. Level 1: ACLs, users of SCRAM and
-/// client quotas and delegation tokens. Level 2: links to other clusters. Level 3: roles. Level 4: the retention
-/// policy of links, and the history of mirror topics. Earlier builds cannot read their records. Level 5: replication
-/// over the inter-broker listener. Level 6: SQL jobs. Level 7: several log directories, and restored topics. Level 8: the
-/// journal of a log directory. Level 9: format 2 of job state. Level 10: replications, and commands for jobs.
-/// Level 11: the origin of preferred leaders. Level 12: tiered storage. Level 13: the rules for lost log tails.
-/// Level 14: a tier's manifests record their earlier writers. Level 15: the catalog of the tiers records their commits.
-/// Level 16: manifests list their garbage. Level 17: the formats and the defaults of release 0.3.0.
+/// Our own feature, for formats and defaults that Kafka has no feature for. Level 16 is that of release 0.2.0, and level
+/// 17 that of 0.3.0. The controller raises an older level to 16 by itself.
 pub const OTTLA_VERSION: &str = crate::image::OTTLA_VERSION;
 
 /// The feature that switches share groups on. Level 2 adds their dead-letter queues.
@@ -39,7 +34,7 @@ pub const FEATURES: &[(&str, i16, i16)] = &[
     (GROUP_VERSION, 0, 1),
     ("kraft.version", 0, 0),
     ("metadata.version", 7, 33),
-    (OTTLA_VERSION, 0, 17),
+    (OTTLA_VERSION, 0, LEVEL_17),
     (SHARE_VERSION, 0, 2),
     (STREAMS_VERSION, 0, 1),
     (TRANSACTION_VERSION, 0, 2),
@@ -55,25 +50,25 @@ pub fn unsupported_level(image: &Image) -> Option<String> {
     ))
 }
 
-/// Refuses what earlier builds cannot read, as long as one of them may run.
-pub(super) fn check_security(image: &Image) -> Outcome<()> {
-    if image.feature_level(OTTLA_VERSION) >= 1 {
-        return Ok(());
-    }
-    let message = "ACLs, users, quotas and delegation tokens are off: once all nodes run this version, set the feature ottla.version to 1 \
-                   or higher (ottla cluster upgrade).";
-    Err(Refusal::new(ErrorCode::UnsupportedVersion, message))
-}
-
-/// The same for what came with a later level.
-pub(super) fn check_level(image: &Image, level: i16, what: &str) -> Outcome<()> {
-    if image.feature_level(OTTLA_VERSION) >= level {
+/// Refuses what the previous release cannot read, as long as a node may run it.
+pub(super) fn require_level_17(image: &Image, what: &str) -> Outcome<()> {
+    if image.has_level_17() {
         return Ok(());
     }
     let message = format!(
-        "{what} are off: once all nodes run this version, set the feature ottla.version to {level} or higher (ottla cluster upgrade)."
+        "{what} are off: once all nodes run this version, set the feature ottla.version to {LEVEL_17} or higher (ottla cluster upgrade)."
     );
     Err(Refusal::new(ErrorCode::UnsupportedVersion, message))
+}
+
+/// Raises the level of an older cluster to that of the previous release, whose formats the nodes write anyway.
+pub(super) fn migrate(image: &Image, soft: &VolatileState, records: &mut Vec<Record>) {
+    if image.features().next().is_some() && image.feature_level(OTTLA_VERSION) < PREVIOUS_LEVEL {
+        let update = FeatureUpdate { name: OTTLA_VERSION.into(), level: PREVIOUS_LEVEL };
+        if check_feature(image, soft, &update).is_ok() {
+            records.push(Record::FeatureLevel { name: update.name, level: update.level });
+        }
+    }
 }
 
 pub(super) fn allocate_producer_ids(

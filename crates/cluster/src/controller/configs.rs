@@ -1,6 +1,6 @@
 //! Changes of configs: checked against the table and against each other, then recorded key by key.
 
-use super::brokers::check_level;
+use super::brokers::require_level_17;
 use super::settings::Settings;
 use super::{Outcome, Refusal, Reply, VolatileState, client_metrics, cuts, protection, tiers};
 use crate::acl;
@@ -8,7 +8,7 @@ use crate::config::{
     self, CORDON_KEY, ConfigError, Kind, MIRROR_CUTS_KEY, Overrides, ROLE_DESCRIPTION, ROLE_MEMBER,
     ResourceKind, Update, items,
 };
-use crate::image::{Image, LEVEL_17};
+use crate::image::Image;
 use crate::record::{Record, Resource};
 use alloc::collections::BTreeSet;
 use alloc::format;
@@ -102,13 +102,13 @@ pub(super) fn alter_one(image: &Image, soft: &VolatileState, subject: &Subject) 
         .iter()
         .any(|key| after.contains_key(*key) && !before.contains_key(*key))
     {
-        check_level(image, LEVEL_17, "Default dead-letter topics and the protection of topics")?;
+        require_level_17(image, "Default dead-letter topics and the protection of topics")?;
     }
     if *kind == ResourceKind::Topic {
         protection::check_settings(image, name, before, &after)?;
     }
     check_cordon(image, &subject.resource, (before, &after))?;
-    super::mirrors::settle(image, subject, before, &mut after)?;
+    super::mirrors::settle(subject, before, &mut after)?;
     let epochs = cuts::begin_epochs(image, &subject.resource, (before, &after))?;
     let is_named = subject.changes.iter().any(|change| change.key == config::TIERING_KEY);
     let tier = match image.topic(name).filter(|_| *kind == ResourceKind::Topic) {
@@ -150,15 +150,12 @@ fn check_owner(image: &Image, resource: &Resource) -> Outcome<()> {
         | ResourceKind::BrokerLogger
         | ResourceKind::ClientMetrics
         | ResourceKind::Group => Ok(()),
-        ResourceKind::MirrorLink => {
-            check_level(image, 2, "Links to other clusters")?;
-            check_name("link", &resource.name)
-        }
+        ResourceKind::MirrorLink => check_name("link", &resource.name),
         ResourceKind::Role => check_role(image, resource),
         // The controller itself encrypts their secrets anew.
         ResourceKind::SqlJob => Ok(()),
         ResourceKind::ConsoleUser | ResourceKind::MirroredAcls => {
-            check_level(image, crate::LEVEL_17, "Stored logouts and mirrored ACLs")
+            require_level_17(image, "Stored logouts and mirrored ACLs")
         }
     }
 }
@@ -176,7 +173,6 @@ fn check_cordon(
 }
 
 fn check_role(image: &Image, role: &Resource) -> Outcome<()> {
-    check_level(image, 3, "Roles")?;
     check_name("role", &role.name)?;
     let is_new = image.overrides(ResourceKind::Role, &role.name).is_none();
     if is_new && image.configs_of(ResourceKind::Role).count() >= ROLES_MAX {

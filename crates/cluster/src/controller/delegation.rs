@@ -105,7 +105,7 @@ fn create(
     new: NewDelegationToken,
     records: &mut Vec<Record>,
 ) -> Reply {
-    let key = match enabled(image, soft).and_then(|key| check_bounds(image, &new).map(|()| key)) {
+    let key = match enabled(soft).and_then(|key| check_bounds(image, &new).map(|()| key)) {
         Ok(key) => key,
         Err(refusal) => return Reply::Delegation(Err(refusal)),
     };
@@ -203,13 +203,12 @@ fn write(token: DelegationToken, records: &mut Vec<Record>) -> Reply {
 }
 
 /// The key of the HMACs, unless there are no tokens in this cluster.
-fn enabled(image: &Image, soft: &VolatileState) -> Outcome<DelegationKey> {
-    let key = soft.delegation.config.key.clone().ok_or(ErrorCode::DelegationTokenAuthDisabled)?;
-    super::brokers::check_security(image).map(|()| key)
+fn enabled(soft: &VolatileState) -> Outcome<DelegationKey> {
+    Ok(soft.delegation.config.key.clone().ok_or(ErrorCode::DelegationTokenAuthDisabled)?)
 }
 
 fn find<'a>(image: &'a Image, soft: &mut VolatileState, hmac: &Secret) -> Outcome<&'a Arc<DelegationToken>> {
-    let key = enabled(image, soft)?;
+    let key = enabled(soft)?;
     soft.delegation.find(&key, image, hmac)
 }
 

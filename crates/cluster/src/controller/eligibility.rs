@@ -12,7 +12,7 @@ use crate::partition::PartitionState;
 use crate::record::Record;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
-use base::{BrokerId, PartitionIndex, TopicId};
+use base::{PartitionIndex, TopicId};
 
 /// Appends the changes of partitions that follow from the records of a decision.
 pub(super) fn reconcile(before: &Image, soft: &VolatileState, records: &mut Vec<Record>) {
@@ -31,22 +31,14 @@ pub(super) fn reconcile(before: &Image, soft: &VolatileState, records: &mut Vec<
         let of_tier = super::tiers::of_unclean_election(&image, id, index).filter(|_| state.leader.is_none());
         let state = match state.leader {
             Some(leader) => state.without_stale_eligible(settings.min_isr_on(leader, state)),
-            None => elect_unclean(&image, state, |id| image.serves(id))
+            None => state
+                .before_unclean_election()
+                .elect_unclean(|id| image.serves(id))
                 .filter(|_| settings.allows_unclean_election(state)),
         }?;
         Some(of_tier.into_iter().chain([Record::Partition { topic: id, index, state }]))
     });
     records.extend(changes.flatten());
-}
-
-/// An unclean election, which the state records if the feature level allows it.
-pub(super) fn elect_unclean(
-    image: &Image,
-    state: &PartitionState,
-    is_alive: impl Fn(BrokerId) -> bool,
-) -> Option<PartitionState> {
-    let marked = image.guards_lost_tails().then(|| state.before_unclean_election());
-    marked.as_ref().unwrap_or(state).elect_unclean(is_alive)
 }
 
 /// The degraded partitions whose state, settings or brokers the records change.

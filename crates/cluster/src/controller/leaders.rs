@@ -4,13 +4,12 @@
 //! agrees with later preferred elections. A broker starts to give up leaders at a larger imbalance than it stops
 //! at, so steady traffic moves nothing twice.
 
-use super::brokers::check_level;
-use super::{OTTLA_VERSION, Outcome, Refusal, VolatileState};
+use super::{Outcome, Refusal, VolatileState};
 use crate::health::Demotions;
 use crate::image::{Image, Topic};
 use crate::partition::{PartitionState, Preference};
 use crate::record::Record;
-use crate::traffic::{Key, LeaderMove, Options, Plan, TRAFFIC_LEVEL};
+use crate::traffic::{Key, LeaderMove, Options, Plan};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::vec::Vec;
@@ -49,7 +48,6 @@ pub(super) fn balance(
     options: Options,
     records: &mut Vec<Record>,
 ) -> Outcome<Plan> {
-    check_level(image, TRAFFIC_LEVEL, "Leader moves by traffic")?;
     if image.brokers().nth(1).is_none() {
         return Ok(Plan::default());
     }
@@ -102,11 +100,6 @@ pub(super) fn balance(
     }
     plan.moves.sort_by_key(|one| Reverse(one.rate));
     Ok(plan)
-}
-
-/// What an explicit assignment is stored as.
-pub(super) fn manual(image: &Image) -> Preference {
-    if image.feature_level(OTTLA_VERSION) >= TRAFFIC_LEVEL { Preference::Manual } else { Preference::Count }
 }
 
 /// The rates of the busy partitions. After a leader change, both leaders report a part of one.

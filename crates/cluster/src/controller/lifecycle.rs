@@ -8,7 +8,7 @@ use super::partitions::{self, SurvivingData};
 use super::{
     OTTLA_VERSION, Outcome, Refusal, Reply, VolatileState, demotion, moves, next_broker_epoch, suspension,
 };
-use crate::config::{MIRROR_HISTORY_LEVEL, RegisteredSettings, ResourceKind, is_marked_for_removal};
+use crate::config::{RegisteredSettings, ResourceKind, is_marked_for_removal};
 use crate::image::Image;
 use crate::load::Load;
 use crate::record::{Endpoint, Record, Registration};
@@ -50,8 +50,7 @@ pub struct Heartbeat {
     pub replayed: u64,
     /// It requests to be fenced, for example because it shuts down.
     pub wants_fence: bool,
-    /// The brokers that it cannot reach over the inter-broker listener. `None` from an earlier release, and once that
-    /// listener is in use.
+    /// The brokers that it cannot reach over the inter-broker listener. `None` once that listener is in use.
     pub unverified: Option<Vec<BrokerId>>,
     /// How full its disks are; `None` if that is unknown.
     pub load: Option<Load>,
@@ -79,7 +78,7 @@ pub(super) fn register(
     let StartedBroker { id, incarnation, endpoints, peer_listener, rack, directories, settings, closed_in } =
         broker;
     // All releases that have this level register their settings.
-    if settings.is_none() && image.feature_level(OTTLA_VERSION) >= MIRROR_HISTORY_LEVEL && !planted!(E14) {
+    if settings.is_none() && image.feature_level(OTTLA_VERSION) >= crate::PREVIOUS_LEVEL && !planted!(E14) {
         let why = format!(
             "Broker {id} runs a release that does not support the finalized {OTTLA_VERSION}: upgrade it."
         );
@@ -170,6 +169,7 @@ pub(super) fn heartbeat(
     soft.unverified.extend(heartbeat.unverified.map(|others| (heartbeat.broker, others)));
     soft.loads.0.extend(heartbeat.load.map(|load| (heartbeat.broker, load)));
     soft.traffic.extend(heartbeat.traffic.map(|traffic| (heartbeat.broker, traffic)));
+    super::brokers::migrate(image, soft, records);
     let is_caught_up =
         i64::try_from(heartbeat.replayed).is_ok_and(|replayed| replayed >= broker.epoch) || planted!(E8);
     let is_fenced = heartbeat.wants_fence

@@ -4,32 +4,25 @@
 //! from both taking effect, which would leave the topic writable in two clusters. They also keep a link whose node has
 //! outdated metadata from changing a topic that it no longer mirrors.
 
-use super::brokers::check_level;
 use super::{Outcome, Refusal, Subject};
 use crate::config::{
-    MIRROR_ADOPTING_KEY, MIRROR_HISTORY_LEVEL, MIRROR_LINK_KEY, MIRROR_PROMOTED_KEY, MIRROR_PROMOTING,
-    MIRROR_PROMOTING_PLANNED, MIRROR_RESUMING_SOURCE, MIRROR_RETENTION_KEY, MIRROR_RETENTION_SOURCE,
-    MIRROR_SOURCE_STOPPED, MIRROR_STATE_KEY, MIRROR_STOPPING_SOURCE, Mirroring, Overrides, ResourceKind,
-    StopFence,
+    MIRROR_ADOPTING_KEY, MIRROR_LINK_KEY, MIRROR_PROMOTED_KEY, MIRROR_PROMOTING, MIRROR_PROMOTING_PLANNED,
+    MIRROR_RESUMING_SOURCE, MIRROR_RETENTION_KEY, MIRROR_RETENTION_SOURCE, MIRROR_SOURCE_STOPPED,
+    MIRROR_STATE_KEY, MIRROR_STOPPING_SOURCE, Mirroring, Overrides, ResourceKind, StopFence,
 };
-use crate::image::Image;
 use alloc::format;
 use base::planted;
 use wire::ErrorCode;
 
 /// Checks a change, and completes the settings that result from it.
 pub(super) fn settle(
-    image: &Image,
     Subject { resource, is_from_link, .. }: &Subject,
     before: &Overrides,
     after: &mut Overrides,
 ) -> Outcome<()> {
     if resource.kind == ResourceKind::MirrorLink {
-        return settle_link(
-            check_level(image, MIRROR_HISTORY_LEVEL, "Retention policies of links"),
-            before,
-            after,
-        );
+        settle_link(before, after);
+        return Ok(());
     }
     if resource.kind != ResourceKind::Topic {
         return Ok(());
@@ -43,16 +36,13 @@ pub(super) fn settle(
 }
 
 /// New links follow their source. Links of earlier releases lack the key, and so delete nothing that they used to keep.
-fn settle_link(level: Outcome<()>, before: &Overrides, after: &mut Overrides) -> Outcome<()> {
+fn settle_link(before: &Overrides, after: &mut Overrides) {
     if after.keys().all(|key| key == MIRROR_RETENTION_KEY) && !before.is_empty() {
         // A client deletes a link by removing the keys that it has set.
         after.clear();
-    } else if after.contains_key(MIRROR_RETENTION_KEY) {
-        return level;
-    } else if before.is_empty() && !after.is_empty() && level.is_ok() {
-        after.insert(MIRROR_RETENTION_KEY.into(), MIRROR_RETENTION_SOURCE.into());
+    } else if before.is_empty() && !after.is_empty() {
+        after.entry(MIRROR_RETENTION_KEY.into()).or_insert_with(|| MIRROR_RETENTION_SOURCE.into());
     }
-    Ok(())
 }
 
 /// Whether a link makes such a change in the topic's present state.
@@ -166,13 +156,12 @@ mod tests {
     #[test]
     fn only_new_links_follow_the_retention_of_their_source() {
         let old = set(&[("bootstrap.servers", "east:9092")]);
-        let policy = |level, before: &Overrides| {
+        let policy = |before: &Overrides| {
             let mut after = old.clone();
-            settle_link(level, before, &mut after).unwrap();
+            settle_link(before, &mut after);
             after.remove(MIRROR_RETENTION_KEY)
         };
-        assert_eq!(policy(Ok(()), &set(&[])).as_deref(), Some("source"));
-        assert_eq!(policy(Ok(()), &old), None);
-        assert_eq!(policy(Err(ErrorCode::UnsupportedVersion.into()), &set(&[])), None);
+        assert_eq!(policy(&set(&[])).as_deref(), Some("source"));
+        assert_eq!(policy(&old), None);
     }
 }

@@ -6,7 +6,7 @@ use super::{Outcome, Refusal, Reply, VolatileState, partitions};
 use crate::config::{CORDON_KEY, DEGRADED_KEY, DEMOTED_KEY, REMOVAL_KEY, ResourceKind};
 use crate::health::Demotions;
 use crate::image::{Delta, FactorSource, Image, Topic};
-use crate::partition::PartitionState;
+use crate::partition::{PartitionState, Preference};
 use crate::record::{Record, Registration, Resource};
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -98,8 +98,7 @@ fn moved(
         let message = format!("The replication factor is changed from {before} to {}", to.len());
         return Err(Refusal::new(ErrorCode::InvalidReplicationFactor, message));
     }
-    let preference =
-        if chooses_leader(image, state, to) { super::leaders::manual(image) } else { state.preference };
+    let preference = if chooses_leader(image, state, to) { Preference::Manual } else { state.preference };
     Ok(PartitionState { preference, ..state.move_to(to, min_isr, alive) }.counted(state))
 }
 
@@ -175,7 +174,7 @@ fn elect_one(image: &Image, election: Election, topic: &str, index: PartitionInd
             );
         }
         Election::Preferred => state.prefer(alive),
-        Election::Unclean => super::eligibility::elect_unclean(image, &state, alive),
+        Election::Unclean => state.before_unclean_election().elect_unclean(alive),
     };
     match (next, election) {
         (Some(state), _) => {

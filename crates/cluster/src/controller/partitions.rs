@@ -2,7 +2,6 @@
 
 use super::settings::{Settings, TopicSettings};
 use super::{Outcome, Refusal, Reply, VolatileState, demotion, lifecycle};
-use crate::health::Demotions;
 use crate::image::{Delta, Image, Topic};
 use crate::partition::{IsrChange, IsrChangeError, PartitionState};
 use crate::record::Record;
@@ -141,21 +140,16 @@ fn alter_one(image: &Image, soft: &VolatileState, wanted: &PartitionChange) -> O
         let is_seen = |known: i64| epoch == -1 || epoch == known || planted!(A10);
         image.broker(id).is_some_and(|broker| (!broker.fenced || planted!(A9)) && is_seen(broker.epoch))
     };
-    let (min_isr, demotions) = (min_isr_of(image, soft, topic, state), Demotions::of(image));
-    // A leader of an earlier release would add a degraded follower as fast as the controller removes it.
-    let staying = change.isr.iter().filter(|(id, _)| state.isr.contains(id)).count();
-    let is_admitted = |id: BrokerId| state.isr.contains(&id) || demotions.admits(id, staying, min_isr);
-    let eligible = |id: BrokerId, epoch: i64| eligible(id, epoch) && is_admitted(id);
+    let min_isr = min_isr_of(image, soft, topic, state);
     let or_handover = |next| demotion::hand_over((image, soft), state, &next, min_isr).unwrap_or(next);
     state.change_isr(change, min_isr, eligible).map(or_handover).map_err(|refused| {
         let (code, reason) = match refused {
             IsrChangeError::Fenced => (ErrorCode::FencedLeaderEpoch, "somebody else leads by now".into()),
             IsrChangeError::Ahead => (ErrorCode::NotController, "the asker knows a later controller".into()),
             IsrChangeError::Outdated => (ErrorCode::InvalidUpdateVersion, "it has changed since".into()),
-            IsrChangeError::Ineligible(id) => (
-                ErrorCode::IneligibleReplica,
-                format!("broker {id} is fenced, degraded, or not the one that was seen"),
-            ),
+            IsrChangeError::Ineligible(id) => {
+                (ErrorCode::IneligibleReplica, format!("broker {id} is fenced, or not the one that was seen"))
+            }
             IsrChangeError::Invalid => {
                 (ErrorCode::InvalidRequest, "these are not replicas, the leader among them, each once".into())
             }

@@ -26,9 +26,6 @@ pub(super) fn alter(
     validate_only: bool,
     records: &mut Vec<Record>,
 ) -> Reply {
-    if let Err(refusal) = super::brokers::check_security(image) {
-        return Reply::Changed(alloc::vec![Err(refusal); changes.len()]);
-    }
     let mut counts: BTreeMap<&QuotaEntity, usize> = BTreeMap::new();
     changes
         .iter()

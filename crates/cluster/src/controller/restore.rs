@@ -1,13 +1,10 @@
 //! Writes the parts of a backup that other commands cannot: producer ids, leader epochs, the keys of users, and links and jobs
 //! with their stored secrets. Nothing that exists is replaced or lowered, so a command may be repeated.
 
-use super::brokers::check_level;
 use super::configs::{self, ConfigChange, ConfigOp, Subject, check_name, difference};
 use super::sql_jobs::JOBS_MAX;
 use super::{Outcome, Refusal, VolatileState, next_broker_epoch};
-use crate::config::{
-    MIRROR_HISTORY_LEVEL, Overrides, PRODUCER_ID_MAX, ResourceKind, SQL_JOBS_LEVEL, SqlJob, is_being_restored,
-};
+use crate::config::{Overrides, PRODUCER_ID_MAX, ResourceKind, SqlJob, is_being_restored};
 use crate::image::Image;
 use crate::partition::PartitionState;
 use crate::record::{Record, Resource};
@@ -55,7 +52,6 @@ pub(super) fn decide(
     restoration: Restoration,
     records: &mut Vec<Record>,
 ) -> Outcome<()> {
-    check_level(image, MIRROR_HISTORY_LEVEL, "Restores")?;
     let Restoration { next_producer_id: next, epochs, credentials, resource } = restoration;
     let mut decided = Vec::new();
     if next.0 > PRODUCER_ID_MAX {
@@ -137,7 +133,6 @@ fn create(
 
 /// Unlike a new job, it adopts its state topic, which was restored before it.
 fn create_job(image: &Image, resource: &Resource, set: &Overrides) -> Outcome<Vec<Record>> {
-    check_level(image, SQL_JOBS_LEVEL, "SQL jobs")?;
     check_name("job", &resource.name)?;
     if image.configs_of(ResourceKind::SqlJob).count() >= JOBS_MAX {
         return Err(Refusal::new(ErrorCode::PolicyViolation, format!("There are {JOBS_MAX} jobs already.")));

@@ -40,9 +40,6 @@ pub struct CopiedUser {
 /// Changes the credentials of users, each of which may be changed once. If a user is changed more than once, all of its changes
 /// have the same outcome.
 pub(super) fn alter(image: &Image, changes: &[ScramChange], records: &mut Vec<Record>) -> Reply {
-    if let Err(refusal) = super::brokers::check_security(image) {
-        return Reply::Changed(alloc::vec![Err(refusal); changes.len()]);
-    }
     let mut by_user: BTreeMap<&str, Outcome<()>> = BTreeMap::new();
     for change in changes {
         let outcome = match by_user.get(&*change.user) {

@@ -1,13 +1,10 @@
 //! Creates, changes and deletes SQL jobs. A job and its state topic come and go in one decision.
 
-use super::brokers::check_level;
 use super::configs::{check_name, difference};
 use super::settings::Settings;
-use super::{NewTopic, OTTLA_VERSION, Outcome, Refusal, Reply, VolatileState, next_broker_epoch, topics};
+use super::{NewTopic, Outcome, Refusal, Reply, VolatileState, next_broker_epoch, topics};
 use crate::TRANSACTIONS_TOPIC;
-use crate::config::{
-    FORMER_SOURCES_LEVEL, Overrides, ResourceKind, SQL_COMMANDS_LEVEL, SQL_JOBS_LEVEL, SqlJob,
-};
+use crate::config::{Overrides, ResourceKind, SqlJob};
 use crate::image::{FactorSource, Image};
 use crate::record::{Record, Resource};
 use alloc::boxed::Box;
@@ -93,7 +90,6 @@ pub(super) fn alter(
     records: &mut Vec<Record>,
 ) -> Outcome<()> {
     let JobChange { name, action, required_owner } = change;
-    check_level(image, SQL_JOBS_LEVEL, "SQL jobs")?;
     check_name("job", &name)?;
     let (mut decided, mut revision) = (Vec::new(), next_broker_epoch(image));
     let job = match (SqlJob::of(image, &name), action) {
@@ -124,7 +120,7 @@ pub(super) fn alter(
             return Err(Refusal::new(ErrorCode::InvalidRequest, message));
         }
         (Some(old), JobAction::Replace(job)) => {
-            let former = former(image, &old, &job)?;
+            let former = former(&old, &job)?;
             let SqlJob { state_topic_id, is_paused, committed_generation, .. } = old;
             Some(SqlJob { state_topic_id, is_paused, committed_generation, former, ..*job })
         }
@@ -143,10 +139,7 @@ pub(super) fn alter(
         }
         (Some(old), JobAction::Pause) => Some(SqlJob { is_paused: true, command: None, ..old }),
         (Some(old), JobAction::Resume) => Some(SqlJob { is_paused: false, command: None, ..old }),
-        (Some(old), JobAction::Command(command)) => {
-            check_level(image, SQL_COMMANDS_LEVEL, "Commands for jobs")?;
-            Some(SqlJob { command: Some(command), ..old })
-        }
+        (Some(old), JobAction::Command(command)) => Some(SqlJob { command: Some(command), ..old }),
         (Some(old), JobAction::Delete) => {
             decided.extend(old.state_topic(image).map(|topic| Record::RemoveTopic { id: topic.id }));
             None
@@ -162,9 +155,8 @@ pub(super) fn alter(
 }
 
 /// The revisions whose slots have to be dropped after a replacement.
-fn former(image: &Image, old: &SqlJob, new: &SqlJob) -> Outcome<Vec<SqlJob>> {
-    let own = (image.feature_level(OTTLA_VERSION) >= FORMER_SOURCES_LEVEL).then_some(old);
-    let all: Vec<_> = old.former.iter().chain(own).filter_map(|job| job.released_by(Some(new))).collect();
+fn former(old: &SqlJob, new: &SqlJob) -> Outcome<Vec<SqlJob>> {
+    let all: Vec<_> = old.former.iter().chain([old]).filter_map(|job| job.released_by(Some(new))).collect();
     if all.len() > FORMER_MAX {
         let message = format!(
             "The job {0} may still have slots in {FORMER_MAX} former sources: drop them, and run `ottla job forget-sources {0}`.",

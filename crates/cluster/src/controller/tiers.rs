@@ -1,19 +1,15 @@
 //! The life cycle of tiers, and the commits of their leaders (ADR 0045, ADR 0046).
 
-use super::brokers::check_level;
 use super::{Outcome, Refusal, VolatileState, lifecycle, suspension};
 use crate::config::{
     Cut, EPOCH_MARGIN, MIRROR_LINK_KEY, Mirroring, Overrides, REMOTE_URL_KEY, ResourceKind, TIERING_KEY,
     TopicConfig, check_disabling, check_tier_compaction, check_tiering, is_purge_suspended,
     is_tiering_requested,
 };
-use crate::image::{Delta, Image, OTTLA_VERSION, SCHEMAS_TOPIC, Topic, is_internal};
+use crate::image::{Delta, Image, SCHEMAS_TOPIC, Topic, is_internal};
 use crate::partition::PartitionState;
 use crate::record::Record;
-use crate::tier::{
-    Handover, PREDECESSORS_LEVEL, Phase, TIER_LEVEL, Tier, TierAction, TierChange, TierId, TierPoint,
-    TierRecord,
-};
+use crate::tier::{Handover, Phase, Tier, TierAction, TierChange, TierId, TierPoint, TierRecord};
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -116,7 +112,7 @@ fn check_possible(image: &Image, topic: &str) -> Outcome<()> {
             "Brokers {one} and {other} have different stores. Give all the same {REMOTE_URL_KEY}"
         ));
     }
-    check_level(image, TIER_LEVEL, "Tiered topics")
+    Ok(())
 }
 
 /// The tiers of a deleted topic stay for as long as it can be restored.
@@ -286,23 +282,19 @@ fn of_leader(
     let record = (old != Some(point)).then_some(Record::Tier(TierRecord::Point((tier.id, index), point)));
     let is_adopted = old.is_some_and(|old| old.is_unverified) && !point.is_unverified;
     let raised = epoch_above(topic, (index, state), point.last_epoch).filter(|_| is_adopted);
-    let handover = old.and_then(|old| handover(image, action, &old, &point));
+    let handover = old.and_then(|old| handover(action, &old, &point));
     let handover = handover.map(|it| Record::Tier(TierRecord::Handover((tier.id, index), it)));
     Some(record.into_iter().chain(handover).chain(raised).collect())
 }
 
 /// Keeps the token that a proposal replaces, since its successor may never commit.
-fn handover(image: &Image, action: TierAction, old: &TierPoint, new: &TierPoint) -> Option<Handover> {
+fn handover(action: TierAction, old: &TierPoint, new: &TierPoint) -> Option<Handover> {
     let (TierAction::TrimUnchecked { writer_end, .. } | TierAction::ClaimAfter { writer_end, .. }) = action
     else {
         return None;
     };
     let is_replaced = old.writer_epoch().is_some() && new.claim != old.claim;
-    (is_replaced && image.feature_level(OTTLA_VERSION) >= PREDECESSORS_LEVEL).then_some(Handover {
-        term: old.term,
-        token: old.claim,
-        end: writer_end,
-    })
+    is_replaced.then_some(Handover { term: old.term, token: old.claim, end: writer_end })
 }
 
 /// After a second recovery, the adopted records can have a later leader epoch than the metadata.

@@ -139,8 +139,7 @@ fn create_one(
         factor_source,
         restored_from: None
     }];
-    let preference =
-        if topic.assignments.is_empty() { Preference::Count } else { super::leaders::manual(image) };
+    let preference = if topic.assignments.is_empty() { Preference::Count } else { Preference::Manual };
     records.extend(partition_records(image, id, 0, replicas, preference));
     records.extend(config_records);
     let (before, after) = (&BTreeMap::new(), &created.configs.iter().cloned().collect());
@@ -456,7 +455,7 @@ fn grow_one(image: &Image, placement: &mut Placement<'_>, wanted: &GrowTopic) ->
             lists.clone()
         }
     };
-    let preference = wanted.assignments.as_ref().map_or(Preference::Count, |_| super::leaders::manual(image));
+    let preference = wanted.assignments.as_ref().map_or(Preference::Count, |_| Preference::Manual);
     Ok(partition_records(image, topic.id, current, replicas, preference).collect())
 }
 

@@ -3,10 +3,9 @@
 //! It has a new id, so a deletion stays final for every node and client. Only the leader is in sync at first. The other replicas
 //! compare their logs with its log, as after any election.
 
-use super::brokers::check_level;
 use super::topics::{check_assignment, check_new_name};
 use super::{CreatedTopic, Outcome, PARTITIONS_PER_REQUEST_MAX, Refusal, VolatileState, configs, tiers};
-use crate::config::{EPOCH_MARGIN, MIRROR_CUTS_KEY, PROTECTION_KEY, STORAGE_LEVEL};
+use crate::config::{EPOCH_MARGIN, MIRROR_CUTS_KEY, PROTECTION_KEY};
 use crate::image::{FactorSource, Image, Topic};
 use crate::partition::PartitionState;
 use crate::record::Record;
@@ -55,7 +54,6 @@ pub(super) fn restore(
     mut topic: RestoredTopic,
     records: &mut Vec<Record>,
 ) -> Outcome<CreatedTopic> {
-    check_level(image, STORAGE_LEVEL, "Restores of deleted topics")?;
     check_new_name(image, &topic.name)?;
     // The files of a partition that an earlier restore has left empty are still free.
     let has_taken_files = |other: &&Arc<Topic>| {

@@ -16,8 +16,6 @@ use alloc::vec::Vec;
 use base::{EndOffset, LeaderEpoch, PartitionIndex, Span, Timestamp, TopicId, Uuid};
 use rpds::{RedBlackTreeMapSync as Map, RedBlackTreeSetSync as Set};
 
-/// The `ottla.version` from which topics can be tiered.
-pub const TIER_LEVEL: i16 = 12;
 /// The one from which a manifest records the earlier writers of its partition.
 pub const PREDECESSORS_LEVEL: i16 = 14;
 /// The one from which the catalog records the committed manifests.

@@ -149,9 +149,7 @@ impl Shard<'_> {
     }
 
     fn topics_deleted(&mut self, topics: &[super::DeletedTopic]) {
-        let retains =
-            self.soft.consumers.topics_mut().image().is_some_and(|image| offsets::retains_offsets(image));
-        offsets::topics_deleted(self.hard, topics, retains.then_some(self.now.wall), &mut self.out);
+        offsets::topics_deleted(self.hard, topics, self.now.wall, &mut self.out);
         self.sweep_share_states();
     }
 

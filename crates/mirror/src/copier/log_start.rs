@@ -9,7 +9,7 @@ use base::{Span, Timestamp, planted};
 use broker::loggers::MIRRORS;
 use client::Transport as _;
 use client::core::Target;
-use client::{ErrorCode, OffsetSpec, TopicPartition};
+use client::{OffsetSpec, TopicPartition};
 use cluster::config::{MIRROR_SKIPPED_KEY, MIRROR_TRIMMED_KEY, ResourceKind, items};
 use std::collections::BTreeMap;
 use wire::config_operation::{APPEND, SUBTRACT};
@@ -175,9 +175,8 @@ impl<N: Node> Copier<N> {
         {
             let mut change = altered(&known.topic.name, vec![(MIRROR_SKIPPED_KEY.to_owned(), Some(list))]);
             change.configs[0].config_operation = operation;
-            // A controller of an earlier release does not have the key. The range is then only logged.
             let mut rejected = alter_each(&self.link.node, vec![change]).await?.into_values();
-            if let Some((_, reason)) = rejected.find(|(code, _)| *code != ErrorCode::InvalidConfig) {
+            if let Some((_, reason)) = rejected.next() {
                 return Err(format!("the gap cannot be recorded: {reason}"));
             }
         }

@@ -26,14 +26,7 @@ pub(super) async fn set_stopped(
         is_stopped(topic) == Some(true)
             && set_of(topic).and_then(StopFence::of).is_some_and(|other| other.cluster != fence.cluster)
     });
-    let mut rejected = alter(source, &own, stops, Some(fence)).await?;
-    // Earlier releases do not have the fence.
-    let unfenced: Vec<&str> = own
-        .into_iter()
-        .filter(|topic| rejected.get(*topic).is_some_and(|(code, _)| *code == ErrorCode::InvalidConfig))
-        .collect();
-    rejected.retain(|_, (code, _)| *code != ErrorCode::InvalidConfig);
-    rejected.extend(alter(source, &unfenced, stops, None).await?);
+    let mut rejected = alter(source, &own, stops, fence).await?;
     // A source that permanently rejects the request has rejected the stop, too.
     rejected.retain(|topic, (code, _)| stops || code.is_retriable() || is_stopped(topic) != Some(false));
     let foreign = foreign
@@ -46,10 +39,12 @@ async fn alter(
     source: &Admin,
     topics: &[&str],
     stops: bool,
-    fence: Option<StopFence<'_>>,
+    fence: StopFence<'_>,
 ) -> Result<Rejected, CallError> {
-    let mut changes = vec![(MIRROR_STATE_KEY.to_owned(), stops.then(|| MIRROR_STOPPED.to_owned()))];
-    changes.extend(fence.map(|fence| (MIRROR_FENCE_KEY.to_owned(), Some(fence.to_string()))));
+    let changes = vec![
+        (MIRROR_STATE_KEY.to_owned(), stops.then(|| MIRROR_STOPPED.to_owned())),
+        (MIRROR_FENCE_KEY.to_owned(), Some(fence.to_string())),
+    ];
     let mut rejected = Rejected::new();
     for some in topics.chunks(TOPICS_MAX) {
         let resources = some.iter().map(|topic| altered(topic, changes.clone())).collect();

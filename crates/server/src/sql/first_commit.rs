@@ -8,7 +8,7 @@ use jobs::{Action, AlterSqlJobRequest};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A controller of an earlier release rejects the request.
+/// When a request that has failed is sent again.
 const RETRY_AFTER: Duration = Duration::from_secs(10);
 
 pub(super) fn is_recorded(view: &View, job: &SqlJob) -> bool {

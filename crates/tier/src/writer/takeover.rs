@@ -139,7 +139,7 @@ impl Writer {
     /// Only the log's epochs show whether the last writer's later uploads are lost. A deletion before the next term moves the evidence
     /// to the metadata (T37).
     pub(super) fn trim(&self, start: EndOffset, point: &TierPoint, facts: &Facts) -> TierAction {
-        if self.term.is_some() || !facts.config.guards_lost_tails {
+        if self.term.is_some() {
             return TierAction::Trim(start);
         }
         TierAction::TrimUnchecked { start, writer_end: epoch_end(point, facts).unwrap_or(point.end) }

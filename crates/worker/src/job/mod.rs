@@ -20,7 +20,7 @@ mod store;
 mod warnings;
 mod widening;
 
-use crate::cluster::{Cluster, require_level};
+use crate::cluster::Cluster;
 use crate::downtime::Downtime;
 use crate::format::Schemas;
 use crate::inputs::Storage;
@@ -138,7 +138,6 @@ impl<'a> Start<'a> {
         if self.task.is_paused {
             return self.report_paused(&job, &checkpoint, &monitor, &state);
         }
-        require_level(self.task)?;
         let format = format_at(self.task.level);
         self.convert(&job, &mut checkpoint, &mut state)?;
         checkpoint

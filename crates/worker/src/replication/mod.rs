@@ -78,7 +78,6 @@ pub(crate) fn run(job: Job<'_>, cluster: &Cluster, parent: &Parent) -> Result<()
     if task.is_paused {
         return monitor.report_paused();
     }
-    crate::cluster::require_level(task)?;
     let (cx, mut memory) = (Context::new(job, cluster, books, monitor)?, Memory::default());
     let mut pause = PAUSE_MIN;
     loop {

@@ -55,9 +55,7 @@ impl Metadata {
     /// A decision of a controller with a stalled disk would never commit, so this comes first.
     fn resign(&mut self, now: Now, cause: Cause, fx: &mut Effects) -> bool {
         let is_due = self.monitor.next_resignation <= now.mono && self.may_demote(self.node.config.node_id);
-        // A controller of an earlier release would not demote this node.
-        let current = self.voters().filter(|(node, _)| !self.monitor.prober.is_earlier_release(*node));
-        let successors: Vec<_> = current.map(|(_, directory)| RaftId::of(directory)).collect();
+        let successors: Vec<_> = self.voters().map(|(_, directory)| RaftId::of(directory)).collect();
         let resigns = is_due && self.quorum.resign(&successors);
         if resigns {
             self.monitor.next_resignation = now.mono + RESIGN_EVERY;

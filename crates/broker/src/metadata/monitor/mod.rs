@@ -191,9 +191,7 @@ impl Metadata {
         let voters = self.voters().map(|(node, _)| node);
         let mut nodes: BTreeSet<BrokerId> =
             self.live_brokers().chain(voters).chain(reports.keys().copied()).collect();
-        nodes.retain(|node| {
-            *node != self.node.config.node_id && !self.monitor.prober.is_earlier_release(*node)
-        });
+        nodes.remove(&self.node.config.node_id);
         let time_of = |node| {
             let (at, report) = reports.get(&node)?;
             Some(continued(Now { mono: *at, wall: report.wall }, now))

@@ -49,8 +49,6 @@ struct Path {
     heard_at: Instant,
     /// The last connection attempt was refused: the process is down, or a firewall rejects it.
     is_refused: bool,
-    /// It responds without a report.
-    is_earlier_release: bool,
 }
 
 /// A listener whose probes fail.
@@ -136,7 +134,6 @@ impl Prober {
             LinkEvent::Response { version, mut body, .. } => {
                 let response = PeerHelloResponse::decode(&mut body, version).ok();
                 let report = response.and_then(|response| Report::decode(&response.health_report?));
-                path.is_earlier_release = report.is_none();
                 report.into_iter().for_each(|report| board.received(to.0, now.mono, report));
                 match path.awaited.take() {
                     Some(ProbeSize::Full) => path.failing_since = None,
@@ -184,10 +181,6 @@ impl Prober {
     /// Whether a node is probed, and one of its listeners has answered no probe for this long.
     pub(super) fn is_failing(&self, node: BrokerId, now: Instant, span: Span) -> bool {
         self.paths_to(node).filter_map(|path| path.failing_since).any(|since| now.since(since) >= span)
-    }
-
-    pub(super) fn is_earlier_release(&self, node: BrokerId) -> bool {
-        self.paths_to(node).any(|path| path.is_earlier_release)
     }
 
     fn paths_to(&self, node: BrokerId) -> impl Iterator<Item = &Path> {

@@ -13,6 +13,7 @@ fn links() -> Links<BrokerId> {
         directory: Uuid([9; 16]),
         address,
         is_controller: true,
+        is_migrating: false,
         logins: None,
     };
     Links::new(own, Rng::new(1))
@@ -219,4 +220,17 @@ fn a_link_without_a_response_to_the_second_hello_is_closed() {
         "{event:?}"
     );
     assert_eq!(fx.close_links, [link]);
+}
+
+#[test]
+fn a_node_that_migrates_its_directory_links_only_to_its_own_release() {
+    let migrating = || Links::new(Identity { is_migrating: true, ..links().own }, Rng::new(1));
+    up_with(&mut migrating(), &PeerHelloResponse { level: 17, ..hello(OWN) });
+
+    let (mut links, mut fx) = (migrating(), Effects::default());
+    let link = dialled(&mut links, at(0));
+    links.connected(at(1), link, &mut fx);
+    let frame = response_frame::<PeerHelloRequest>(&fx, &hello(OWN));
+    links.frame(at(2), link, &frame, &mut fx);
+    assert_eq!(links.refusal(PEER).map(|(_, reason)| reason), Some(MIXED_RELEASES));
 }

@@ -123,6 +123,7 @@ impl World {
         let secret = auth::NodeSecret::new([1; 32]);
         let quotas = config.quotas.clone();
         let settings = Arc::new(NodeSettings {
+            is_migrating: false,
             logins: Arc::new(crate::NodeLogins::new(&config, secret.clone())),
             config,
             fixed,
@@ -153,6 +154,7 @@ impl World {
             node: id(at),
             directory: directory_id,
             address: Address::of_quorum(&format!("n{at}"), 9_000),
+            is_migrating: false,
             logins: None,
             is_controller: true,
         };

@@ -10,11 +10,6 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use base::Span;
 
-/// The `ottla.version` from which a node uses several log directories, and topics can be restored.
-pub const STORAGE_LEVEL: i16 = 7;
-/// The `ottla.version` from which log directories have a journal.
-pub const JOURNAL_LEVEL: i16 = 8;
-
 /// The settings of the logs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogConfig {

@@ -4,7 +4,7 @@ use super::balance::{balance_out, start_in};
 use super::*;
 use crate::config::{CORDON_KEY, DEMOTED_KEY};
 use crate::partition::Preference;
-use crate::traffic::{Key, Options, Plan, TRAFFIC_LEVEL};
+use crate::traffic::{Key, Options, Plan};
 use alloc::format;
 use base::plant::{Bug, assert_caught};
 
@@ -15,10 +15,6 @@ type Rates = BTreeMap<Key, u64>;
 fn cluster(brokers: i32, topics: usize, partitions: i32) -> World {
     let mut world = World::new(0);
     (0..brokers).for_each(|id| start_in(&mut world, id, &format!("rack-{}", id % 3)));
-    Controller::replay(
-        &mut world.image,
-        &Record::FeatureLevel { name: OTTLA_VERSION.into(), level: TRAFFIC_LEVEL },
-    );
     (0..topics).for_each(|number| drop(world.create(topic(&format!("t{number}"), partitions, 3)).unwrap()));
     rebalance(&mut world);
     world

@@ -82,7 +82,7 @@ fn a_release_below_the_finalized_level_does_not_serve() {
             unsupported_level(world.image.as_ref().unwrap()).is_none(),
         )
     };
-    assert_eq!([3, 4, i16::MAX].map(&mut register_at), [(true, true), (false, true), (false, false)]);
+    assert_eq!([3, 16, i16::MAX].map(&mut register_at), [(true, true), (false, true), (false, false)]);
 }
 
 #[test]

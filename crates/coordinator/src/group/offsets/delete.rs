@@ -89,7 +89,7 @@ impl HardGroup {
 pub(in crate::group) fn topics_deleted(
     hard: &Hard,
     topics: &[DeletedTopic],
-    retained_at: Option<Timestamp>,
+    now: Timestamp,
     out: &mut Outcome,
 ) {
     let affected =
@@ -100,7 +100,7 @@ pub(in crate::group) fn topics_deleted(
             let own = group
                 .offset(&topic.name, partition)
                 .filter(|offset| [TopicId::ZERO, topic.id].contains(&offset.topic_id));
-            if let Some((offset, now)) = own.zip(retained_at) {
+            if let Some(offset) = own {
                 out.record(
                     CommittedOffset { topic_id: topic.id, ..offset.clone() }.retain(id, partition, now),
                 );

@@ -20,5 +20,5 @@ pub use error::*;
 pub(super) use expire::expire;
 pub(super) use fetch::fetch;
 pub use reply::*;
-pub(super) use retained::{continues, newly_restored, retains_offsets};
+pub(super) use retained::{continues, newly_restored};
 pub(super) use staged::{OpenTransactions, StagedOffsets};

@@ -14,8 +14,7 @@ use alloc::format;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use base::{EndOffset, PartitionIndex, Timestamp};
-use cluster::config::{EPOCH_MARGIN, STORAGE_LEVEL};
-use cluster::controller::OTTLA_VERSION;
+use cluster::config::EPOCH_MARGIN;
 use cluster::{Image, Topic};
 use wire::limits::STRING_BYTES_MAX;
 
@@ -59,11 +58,6 @@ impl Hard {
         let first = OffsetKey { group: group.clone(), topic: "".into(), partition: PartitionIndex(i32::MIN) };
         self.retained().range(first..).take_while(move |(key, _)| key.group == *group)
     }
-}
-
-/// Whether the cluster can restore deleted topics.
-pub(in crate::group) fn retains_offsets(image: &Image) -> bool {
-    image.feature_level(OTTLA_VERSION) >= STORAGE_LEVEL
 }
 
 /// Whether an offset in a deleted topic applies to a restored one. A partition with a low epoch was restored empty.

@@ -6,7 +6,7 @@
 use super::{Share, ShareOffsets, StateAction, StateWork};
 use crate::group::ids::GroupId;
 use crate::group::machine::Shard;
-use crate::group::offsets::{continues, retains_offsets};
+use crate::group::offsets::continues;
 use crate::group::record::{CommittedOffset, OffsetKey, Record};
 use crate::group::roster::Turn;
 use alloc::collections::BTreeSet;
@@ -65,9 +65,7 @@ impl Turn<'_, Share> {
     /// Asks for the start offsets in deleted topics, and returns these topics. Their states have to stay until the reply.
     pub(super) fn read_deleted(&mut self) -> BTreeSet<TopicId> {
         let mut topics = self.group.state_topics();
-        topics.retain(|id, topic| {
-            retains_offsets(self.image) && !topic.is_deleting && self.image.topic_by_id(*id).is_none()
-        });
+        topics.retain(|id, topic| !topic.is_deleting && self.image.topic_by_id(*id).is_none());
         self.ask(StateAction::Retain, topics.iter().flat_map(|(id, topic)| topic.all(*id)).collect(), None);
         topics.into_keys().collect()
     }

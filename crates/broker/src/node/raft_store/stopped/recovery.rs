@@ -251,8 +251,7 @@ impl StoppedMetadata {
                 outlook,
                 state: state.clone(),
             });
-            let is_unclean = outlook == Outlook::OutOfSync && before.guards_lost_tails();
-            if is_unclean { state.before_unclean_election() } else { state }
+            if outlook == Outlook::OutOfSync { state.before_unclean_election() } else { state }
         });
         partitions
     }

@@ -8,10 +8,9 @@ use crate::node::raft_store::StoreError;
 use crate::node::raft_store::files::{SNAPSHOT_FILE, STATE_FILE, State, write_snapshot, write_state};
 use base::{LeaderEpoch, PartitionIndex, ProducerId, Timestamp, TopicId, Uuid, planted};
 use cluster::config::{
-    EPOCH_MARGIN, PRODUCER_ID_FLOOR_KEY, PRODUCER_ID_MARGIN, ResourceKind, STORAGE_LEVEL,
-    first_producer_id_at,
+    EPOCH_MARGIN, PRODUCER_ID_FLOOR_KEY, PRODUCER_ID_MARGIN, ResourceKind, first_producer_id_at,
 };
-use cluster::controller::{FEATURES, OTTLA_VERSION};
+use cluster::controller::FEATURES;
 use cluster::{Image, PartitionState, Record, Resource, Topic};
 use quorum::{HardState, Membership, RaftId, SnapshotPoint};
 use seglog::stopped::{StoppedDir, Verified};
@@ -146,14 +145,11 @@ impl StoppedMetadata {
         if !planted!(E16) {
             self.image.next_producer_id = ProducerId(used.saturating_add(PRODUCER_ID_MARGIN));
         }
-        // Earlier releases do not know the key.
-        if self.image.feature_level(OTTLA_VERSION) >= STORAGE_LEVEL {
-            self.apply(&Record::Config {
-                resource: Resource { kind: ResourceKind::Broker, name: "".into() },
-                key: PRODUCER_ID_FLOOR_KEY.into(),
-                value: Some(self.image.next_producer_id.0.to_string()),
-            });
-        }
+        self.apply(&Record::Config {
+            resource: Resource { kind: ResourceKind::Broker, name: "".into() },
+            key: PRODUCER_ID_FLOOR_KEY.into(),
+            value: Some(self.image.next_producer_id.0.to_string()),
+        });
     }
 
     fn skip_epochs(&mut self, logs: &[Verified]) {
