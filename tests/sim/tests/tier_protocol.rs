@@ -1,7 +1,10 @@
-//! An exhaustive model of how a tiered partition commits manifests and deletes objects (ADR 0045).
+//! An exhaustive model of how a tiered partition commits manifests and deletes objects
+//! (docs/internals/design/tiered-storage.md).
 //!
 //! A write is one manifest, with at most one new object of the same name. A former leader can still finish its write, and can
 //! delete by any manifest that it has seen committed.
+//!
+//! Restored disks give their offsets to other records. Even then, no record that was ever committed may lose its last object.
 
 use std::collections::HashSet;
 
@@ -18,6 +21,8 @@ enum Rule {
     CommitsAreFenced,
     /// Only objects below the mark of a committed manifest are garbage.
     DeletesBelowMark,
+    /// Of those, only the ones that it lists as garbage and the duplicates of its own are deleted.
+    DeletesOnlyGarbageAndDuplicates,
     /// After a recovery, the leader continues from the highest manifest in the bucket.
     AdoptsHighest,
     /// It adopts a manifest by committing a copy with its own epoch.
@@ -38,6 +43,10 @@ struct Manifest {
     generation: u8,
     /// For each offset, the write that has its object.
     objects: [Option<u8>; OFFSETS],
+    /// The record in the object of this write, as a bit for its offset and history. Zero without an object.
+    record: u8,
+    /// The objects that it or its predecessors have dropped.
+    garbage: Set,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
@@ -71,6 +80,10 @@ struct World {
     local_start: usize,
     /// The metadata and the local start of a node that has been down since, or of a snapshot of the disks.
     saved: Option<(Metadata, usize)>,
+    /// How often the disks were restored.
+    history: u8,
+    /// The records of all commits.
+    committed_records: u8,
     elections: u8,
     rollbacks: u8,
 }
@@ -101,10 +114,16 @@ impl World {
             .all(|object| object.is_some_and(|object| has(self.objects, object)))
     }
 
-    /// A leader that serves has every record, and so would one after another recovery.
+    /// The records in those of these objects that exist.
+    fn records(&self, objects: impl Iterator<Item = u8>) -> u8 {
+        objects.filter(|write| has(self.objects, *write)).fold(0, |all, write| all | self.manifest(write).record)
+    }
+
+    /// A leader that serves has every record, and so would one after another recovery. An import finds all others.
     fn is_safe(&self) -> bool {
         let serves = !self.metadata.is_unverified && matches!(self.leader, Leader::Idle | Leader::Writing(_));
-        self.is_whole(self.highest()) && (!serves || self.is_whole(self.metadata.committed))
+        let lost = self.committed_records & !self.records(members(self.objects));
+        lost == 0 && self.is_whole(self.highest()) && (!serves || self.is_whole(self.metadata.committed))
     }
 
     /// Begins a successor of a manifest, with a new object for an offset or without one.
@@ -115,17 +134,23 @@ impl World {
             base.map(|base| self.manifest(base)),
         );
         let sequence = base.filter(|base| base.name.0 == epoch).map_or(0, |base| base.name.1 + 1);
-        let (generation, mut objects) =
-            base.map_or((1, [None; OFFSETS]), |base| (base.generation + 1, base.objects));
+        let (generation, mut objects, mut garbage) =
+            base.map_or((1, [None; OFFSETS], 0), |base| (base.generation + 1, base.objects, base.garbage));
+        let mut record = 0;
         if let Some(offset) = offset {
-            (objects[offset], self.objects) = (Some(write), self.objects | 1 << write);
+            let replaced = objects[offset].replace(write);
+            let new = 1 << (usize::from(self.history) * OFFSETS + offset);
+            record = replaced.map_or(new, |old| self.manifest(old).record);
+            garbage |= replaced.map_or(0, |old| 1 << old);
+            self.objects |= 1 << write;
         }
-        self.writes.push(Manifest { name: (epoch, sequence), generation, objects });
+        self.writes.push(Manifest { name: (epoch, sequence), generation, objects, record, garbage });
         (self.in_flight, self.leader) = (self.in_flight | 1 << write, Leader::Writing(write));
     }
 
     fn commit(&mut self, write: Option<u8>) {
         (self.metadata.committed, self.metadata.is_unverified) = (write, false);
+        self.committed_records |= write.map_or(0, |write| self.manifest(write).record);
         (self.seen, self.leader) = (self.seen | write.map_or(0, |write| 1 << write), Leader::Idle);
     }
 }
@@ -203,8 +228,11 @@ impl Steps<'_> {
                 self.add("delete a manifest", |world| world.manifests &= !(1 << write));
             }
             if old.is_empty() || !self.keeps(Rule::DeletesManifestsFirst) {
+                let kept = from.records(manifest.objects.into_iter().flatten());
+                let deletes_any = !self.keeps(Rule::DeletesOnlyGarbageAndDuplicates);
                 for write in members(from.objects)
                     .filter(|write| is_old(write) && !manifest.objects.contains(&Some(*write)))
+                    .filter(|it| deletes_any || has(manifest.garbage, *it) || from.manifest(*it).record & kept != 0)
                 {
                     self.add("delete an object", |world| world.objects &= !(1 << write));
                 }
@@ -244,7 +272,7 @@ impl Steps<'_> {
             self.add("restore the disks", |world| {
                 (world.metadata, world.local_start) =
                     (Metadata { epoch: saved.epoch + 1, ..saved }, local_start);
-                (world.in_flight, world.seen) = (0, 0);
+                (world.in_flight, world.seen, world.history) = (0, 0, world.history + 1);
                 (world.rollbacks, world.leader) = (world.rollbacks + 1, Leader::Listing);
             });
         }
@@ -281,7 +309,7 @@ fn no_record_is_lost() {
 fn each_rule_is_needed() {
     use Rule::*;
     for rule in
-        [CommitsAreFenced, DeletesBelowMark, AdoptsHighest, AdoptsByCopy, RaisesEpoch, DeletesManifestsFirst]
+        [CommitsAreFenced, DeletesBelowMark, DeletesOnlyGarbageAndDuplicates, AdoptsHighest, AdoptsByCopy, RaisesEpoch, DeletesManifestsFirst]
     {
         println!("{rule:?}: {}", explore(Some(rule)).expect_err(&format!("{rule:?}")));
     }
