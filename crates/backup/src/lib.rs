@@ -27,6 +27,7 @@ pub use error::{BackupError, Outcome};
 pub use generations::Backup;
 pub use import::markers::Decision;
 pub use import::originals::describe_originals;
+pub use import::orphans::{OrphanRun, OrphanStatus, Orphans};
 pub use import::tier_report::{TierReport, TieredPartition};
 pub use import::tiers::Tiers;
 pub use import::unverified::Unverified;

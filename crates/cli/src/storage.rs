@@ -21,6 +21,8 @@ pub(crate) enum Storage {
     Repair(Repair),
     /// Copy the partitions of stopped brokers, Ottla's or Apache Kafka's, or tiered topics from their store, into a running cluster. Changes none of their files.
     Import(Box<crate::backup::Import>),
+    /// List the orphaned objects of tiered storage, which no topic uses, and delete them with --apply.
+    Gc(crate::backup::Gc),
 }
 
 /// The argument of those that only read directories.
@@ -93,6 +95,7 @@ impl Storage {
             Self::Dump(dump) => dump.run(),
             Self::Repair(repair) => repair.run(),
             Self::Import(import) => import.run(),
+            Self::Gc(gc) => gc.run(),
         }
     }
 }

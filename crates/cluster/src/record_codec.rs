@@ -521,7 +521,7 @@ mod tests {
     }
 
     fn of_tiers() -> [Record; 5] {
-        use crate::tier::{Handover, ManifestName, ObjectName, Phase, Tier, TierId, TierPoint, TierRecord};
+        use crate::tier::{ManifestName, ObjectName, Phase, Tier, TierId, TierPoint, TierRecord};
         let (id, topic) = (TierId(Uuid([5; 16])), TopicId(Uuid([7; 16])));
         let manifest =
             Some(ManifestName { name: ObjectName { term: 1, sequence: 2, random: 3 }, generation: 4 });
@@ -531,10 +531,7 @@ mod tests {
             TierRecord::Marker,
             TierRecord::Tier(tier),
             TierRecord::Point((id, PartitionIndex(1)), point),
-            TierRecord::Handover(
-                (id, PartitionIndex(1)),
-                Handover { term: 1, token: 3, end: base::EndOffset(12) },
-            ),
+            TierRecord::Obsolete,
             TierRecord::Remove(id),
         ]
         .map(Record::Tier)

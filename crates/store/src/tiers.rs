@@ -18,11 +18,6 @@ impl Store {
                 Response::Content(self.get(&path).await?.map(|(content, _)| content))
             }
             Operation::Get(path, Some(range)) => Response::Content(self.get_range(&path, range).await?),
-            // A server-side copy would need hard links in a directory.
-            Operation::Copy(from, to) => match self.get(&from).await? {
-                Some((content, _)) => self.put(&to, vec![content]).await.map(|()| Response::Done)?,
-                None => Response::Content(None),
-            },
             Operation::Scan(scans) => {
                 let scans: Vec<_> = scans.iter().map(|(path, scan)| self.scan(path, scan)).collect();
                 Response::Scanned(try_join_all(scans).await?)

@@ -4,14 +4,12 @@ use crate::compaction_step::CompactionStep;
 use crate::failure::Failure;
 use crate::line::Line;
 use crate::manifest::{Manifest, Tail};
-use crate::names::Place;
 use crate::object::Object;
 use crate::request::Task;
 use crate::situation::Facts;
 use base::{EndOffset, LeaderEpoch, ProducerEpoch, ProducerId};
-use cluster::tier::{ObjectName, TierAction, TierId};
+use cluster::tier::{ObjectName, TierAction};
 use seglog::producer::ProducerStates;
-use std::ops::Range;
 use std::sync::Arc;
 use wire::record::{BatchHeader, EndTxn};
 
@@ -28,7 +26,7 @@ pub enum Asker {
     Pager,
     /// Rebuilds a lost manifest, or this page of it.
     Rebuilder(Option<ObjectName>),
-    /// Checks and rescues uncommitted objects.
+    /// Compares orphans with the committed objects.
     Orphans,
     /// The write of this data object.
     Upload(ObjectName),
@@ -88,17 +86,6 @@ impl Inspection {
     }
 }
 
-/// Uploaded records that the leader lacks.
-#[derive(Clone, Debug)]
-pub struct Rescued {
-    /// The tier that has them now.
-    pub tier: TierId,
-    /// Their offsets.
-    pub offsets: Range<EndOffset>,
-    /// The log start or compaction has passed some of them, so they may have been deleted on purpose.
-    pub has_expired: bool,
-}
-
 /// A transaction that is open at the tier end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Outcome {
@@ -121,8 +108,6 @@ pub struct Outcome {
 pub enum Action {
     /// Send a request, and pass its answer to [`Partition::answered`](crate::Partition::answered).
     Request(Asker, Task),
-    /// The same for any folder.
-    RequestAt(Place, Asker, Task),
     /// Propose a change to the controller.
     Propose(TierAction),
     /// Read an object from the log, for [`Partition::built`](crate::Partition::built).
@@ -142,10 +127,6 @@ pub enum Action {
     Publish(Arc<Manifest>),
     /// Report that a commit has replaced these lost objects.
     Reuploaded(Vec<Failure>),
-    /// Report that orphans have been copied to another folder.
-    Rescued(Rescued),
-    /// Log that orphans within these offsets, which are below the log start, are deleted without a comparison.
-    Expired(Range<EndOffset>),
     /// Step again when the node has room for a data object.
     AwaitRoom,
 }

@@ -1,8 +1,8 @@
 //! Deletes the objects that commits have replaced, and sweeps the partition's folder for orphans and missing objects.
 //!
-//! Garbage is what lies below the mark of a committed manifest and is not reached by it. Superseded manifests go before any
-//! object, so that restored metadata never find their manifest without its objects. A data object that a sweep finds
-//! becomes garbage only after the writer has checked it.
+//! A data object is deleted only if it is on the garbage list. It gets there when a commit drops it, or when it is proven to be
+//! a duplicate. Manifests, pages and flags hold no records, and go once a later manifest without them is committed. Superseded
+//! manifests go first, so that restored metadata never find their manifest without its objects.
 
 use crate::action::{Action, Asker, Outbox};
 use crate::failure::Failure;
@@ -10,15 +10,13 @@ use crate::garbage_list::GarbageList;
 use crate::line::Line;
 use crate::manifest::{Entry, Manifest};
 use crate::names::{Place, parse_data_path, parse_manifest_path, parse_object_path};
-use crate::own_names::{Origin, OwnNames};
-use crate::predecessors::CommittedWriters;
 use crate::request::{Answer, Task};
-use crate::situation::{Facts, Situation};
+use crate::situation::Situation;
 use crate::suspects::Suspects;
-use crate::sweep::{Orphan, Sweep};
+use crate::sweep::Sweep;
 use base::{EndOffset, Instant, Rng, Span, planted};
 use cluster::tier::ObjectName;
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 const SWEEP_PAUSE_MAX: Span = Span::from_secs(24 * 3_600);
@@ -27,21 +25,13 @@ const RECHECK_AFTER: Span = Span::from_secs(30);
 /// With more garbage than this, as when deletions fail, it is left to a sweep.
 const GROUPS_MAX: usize = 8_192;
 /// The paths of one bulk deletion.
-pub(crate) const DELETED_MAX: usize = 1_000;
+const DELETED_MAX: usize = 1_000;
 
 /// Paths that may be deleted from some time on.
 #[derive(Debug, Default)]
 pub(crate) struct Garbage {
     pub(crate) manifests: Vec<String>,
     pub(crate) objects: Vec<String>,
-    /// There is more, which a sweep has to find.
-    pub(crate) has_unlisted: bool,
-}
-
-impl Garbage {
-    const fn is_empty(&self) -> bool {
-        self.manifests.is_empty() && self.objects.is_empty()
-    }
 }
 
 #[derive(Debug, Default)]
@@ -50,15 +40,13 @@ pub(crate) struct Collector {
     /// The data objects that the last sweep has not found with their sizes, by offset.
     pub(crate) lost: Vec<Failure>,
     pub(crate) suspects: Suspects,
-    /// Identifies the writer's own objects. Those above the mark are uploads in flight.
-    pub(crate) own: OwnNames,
-    /// The data objects that are in the queue, the writer's uncommitted uploads, and those that earlier writers have listed.
+    /// The data objects that are in the queue, and those that earlier writers have listed.
     pub(crate) list: GarbageList,
-    /// Its sequence number when the last sweep began.
-    swept_sequence: u64,
-    /// Those of the last sweep, until the writer takes them.
-    pub(crate) orphans: Option<Vec<Orphan>>,
-    /// That sweep has found no data object of another writer above the mark.
+    /// The term and the sequence number of the writer's last name.
+    pub(crate) last_name: ObjectName,
+    /// The sizes of the orphans that the last sweep has found, until the writer takes them.
+    pub(crate) orphans: Option<BTreeMap<ObjectName, u64>>,
+    /// That sweep has found no object of another writer above the mark.
     pub(crate) has_all_orphans: bool,
     /// The committed manifest is missing or corrupt.
     pub(crate) lost_manifest: Option<Failure>,
@@ -68,14 +56,10 @@ pub(crate) struct Collector {
     pub(crate) unlisted: Option<Failure>,
     /// When the last sweep that found all objects began.
     pub(crate) complete_at: Option<Instant>,
-    /// The manifest or its pointer is lost, or there are orphans above the mark, which the next commit raises.
+    /// The manifest is lost, or there are unreached objects above the mark, which the next commit raises.
     pub(crate) wants_commit: bool,
-    /// The highest name of another writer that a sweep has found outside the manifest, or that the pointer has had.
-    pub(crate) highest_foreign: Option<ObjectName>,
-    /// The lowest term of a data object in the last complete listing, until the writer takes it.
-    pub(crate) oldest_term: Option<u64>,
-    /// Those that the last sweep has found in the manifest and its pages, until the writer takes them.
-    pub(crate) writers: CommittedWriters,
+    /// The highest name that a sweep has found outside the manifest.
+    pub(crate) highest_seen: ObjectName,
     garbage: VecDeque<(Instant, Garbage)>,
     sweep: Option<Sweep>,
     /// `None` if the next sweep is due at once.
@@ -99,7 +83,6 @@ fn any_offset(manifest: &Manifest, now: Instant) -> Option<EndOffset> {
 impl Collector {
     /// A manifest is committed, and has replaced `garbage`.
     pub(crate) fn committed(&mut self, garbage: Garbage, due: Instant) {
-        self.wants_commit |= garbage.has_unlisted;
         if !self.lost.is_empty() {
             let replaced = BTreeSet::from_iter(&garbage.objects);
             self.lost.retain(|lost| !replaced.contains(&lost.detail));
@@ -124,7 +107,7 @@ impl Collector {
         }
     }
 
-    /// Queues the paths of replaced objects or checked orphans, behind the manifests that may reach them.
+    /// Queues the paths of replaced objects or duplicates, behind the manifests that may reach them.
     pub(crate) fn release(&mut self, objects: &[String], due: Instant) {
         self.list.add(data_names(objects));
         for objects in objects.chunks(DELETED_MAX).map(<[_]>::to_vec) {
@@ -132,50 +115,10 @@ impl Collector {
         }
     }
 
-    /// That of an orphan. A listing can show one of a lost history long after the writer has forgotten its own names.
-    pub(crate) fn origin(&self, name: ObjectName) -> Origin {
-        let (origin, is_known) =
-            (self.own.origin(name), self.list.vouches_for(name) || self.own.is_recent(name));
-        if origin == Origin::Own && !is_known { Origin::Fork } else { origin }
-    }
-
-    /// The paths of the objects in the queue.
-    pub(crate) fn garbage(&self) -> impl Iterator<Item = &String> {
-        self.garbage.iter().flat_map(|(_, garbage)| &garbage.objects)
-    }
-
-    /// Takes objects out of the queue.
-    pub(crate) fn keep(&mut self, paths: &BTreeSet<String>) {
-        for (_, garbage) in self.garbage.iter_mut().filter(|_| !paths.is_empty()) {
-            garbage.objects.retain(|path| !paths.contains(path));
-        }
-    }
-
     /// Whether an object is already known to be lost or suspect.
     pub(crate) fn reports(&self, entry: &Entry) -> bool {
         let end = |lost: &Failure| lost.offsets.as_ref().map(|offsets| offsets.end);
         self.suspects.contains(entry) || self.lost.binary_search_by_key(&Some(entry.end), end).is_ok()
-    }
-
-    /// The confirmed loss of an object that the log cannot replace.
-    pub(crate) fn loss_of(&self, entry: &Entry, facts: &Facts) -> Option<&Failure> {
-        let names = |lost: &Failure| lost.lost_data().is_some_and(|(name, _)| name == entry.name);
-        self.lost.iter().chain(self.suspects.losses()).find(|lost| names(lost) && !facts.has_records_of(lost))
-    }
-
-    /// Has an object read again, unless it is known or has been replaced.
-    pub(crate) fn suspect(&mut self, place: Place, entry: Entry) {
-        let path = place.data(entry.name);
-        if !self.reports(&entry) && self.garbage.iter().all(|(_, it)| !it.objects.contains(&path)) {
-            self.suspects.add(entry, false);
-        }
-    }
-
-    /// Records a manifest of another writer or timeline that a round has found.
-    pub(crate) fn note_name(&mut self, name: ObjectName) {
-        self.highest_foreign = self.highest_foreign.max(Some(name));
-        // A sweep then follows the commit at once.
-        self.wants_commit |= self.own.author.is_some_and(|author| author.term == name.term);
     }
 
     pub(crate) const fn sweep_soon(&mut self) {
@@ -202,7 +145,6 @@ impl Collector {
             let sample = any_offset(manifest, now).filter(|_| self.suspects.accepts_more());
             (self.sweep, self.swept_at) =
                 (Some(Sweep::new(manifest.clone(), sample, &self.lost, now)), Some(now));
-            self.swept_sequence = self.own.sequence;
         }
         if let Some(sweep) = self.sweep.take_if(|sweep| sweep.next_task().is_none()) {
             self.end_sweep(sweep, (place, manifest), (now, facts.config.file_delete_delay));
@@ -227,36 +169,19 @@ impl Collector {
         (now, delay): (Instant, Span),
     ) {
         let manifest = sweep.manifest.clone();
-        let (mark, mut garbage) = (manifest.name.map(|own| own.name), Garbage::default());
         let queued: BTreeSet<_> =
             self.garbage.iter().flat_map(|(_, it)| it.manifests.iter().chain(&it.objects)).cloned().collect();
         sweep.rest.retain(|path, _| !queued.contains(path));
         self.unlisted = sweep.take_listing_fault();
         if latest.name == manifest.name && self.unlisted.is_none() && sweep.lost.is_empty() {
             let exists = |path| queued.contains(&path) || sweep.rest.contains_key(&path);
-            self.list.retain(|name| self.own.is_recent(name) || exists(place.data(name)));
+            self.list.retain(|name| exists(place.data(name)));
         }
-        self.own.compare(sweep.rest.keys().filter_map(|path| parse_data_path(path)), self.swept_sequence);
-        self.orphans = Some(sweep.take_orphans(place));
-        self.writers = sweep.writers;
-        let is_own = |name| self.own.origin(name) == Origin::Own;
-        self.has_all_orphans = sweep.rest.keys().filter_map(|path| parse_data_path(path)).all(is_own);
-        for path in sweep.rest.into_keys() {
-            let of_manifest = parse_manifest_path(&path).map(|found| found.name);
-            let name = of_manifest.or_else(|| parse_object_path(&path));
-            self.highest_foreign = self.highest_foreign.max(name.filter(|name| !is_own(*name)));
-            match name {
-                Some(name) if Some(name) < mark && of_manifest.is_some() => garbage.manifests.push(path),
-                Some(name) if Some(name) < mark => garbage.objects.push(path),
-                Some(name) if Some(name) == mark || is_own(name) => {}
-                Some(_) if latest.name == manifest.name => self.wants_commit = true,
-                Some(_) => self.swept_at = None,
-                None => {}
-            }
-        }
-        // Its manifests may reach objects that this writer's commits have replaced.
-        if !garbage.is_empty() {
-            self.garbage.push_front((now + delay, garbage));
+        self.sort_unreached(sweep.rest, &manifest, now + delay);
+        match self.has_all_orphans {
+            true => {}
+            false if latest.name == manifest.name => self.wants_commit = true,
+            false => self.swept_at = None,
         }
         (self.lost, self.unreadable) = (sweep.lost, sweep.unreadable);
         self.lost.retain(|lost| !queued.contains(&lost.detail));
@@ -265,14 +190,39 @@ impl Collector {
         let gone = object_names(queued.iter().chain(self.lost.iter().map(|lost| &lost.detail)));
         self.suspects.forget(|name| gone.contains(&name));
         self.lost_manifest = sweep.lost_manifest.filter(|_| latest.name == manifest.name);
-        self.wants_commit |=
-            self.lost_manifest.is_some() || (sweep.lacks_pointer && latest.name == manifest.name);
+        self.wants_commit |= self.lost_manifest.is_some();
         if self.lost.is_empty() && self.lost_manifest.is_none() {
             self.complete_at = Some(sweep.began);
-            self.oldest_term = sweep.oldest_term.filter(|_| self.unlisted.is_none());
         }
         self.swept_at = self.swept_at.map(|_| now);
         self.line.succeed();
+    }
+
+    /// Divides what a manifest does not reach into garbage, orphans, and the objects above its mark.
+    fn sort_unreached(&mut self, unreached: BTreeMap<String, u64>, manifest: &Manifest, due: Instant) {
+        let (mut garbage, mut orphans) = (Garbage::default(), BTreeMap::new());
+        self.has_all_orphans = true;
+        for (path, size) in unreached {
+            let of_manifest = parse_manifest_path(&path).map(|found| found.name);
+            let Some(name) = of_manifest.or_else(|| parse_object_path(&path)) else { continue };
+            self.highest_seen = self.highest_seen.max(name);
+            if manifest.name.is_none_or(|mark| name >= mark.name) {
+                let is_own = name.term == self.last_name.term && name.sequence <= self.last_name.sequence;
+                self.has_all_orphans &= is_own || manifest.name.is_some_and(|mark| name == mark.name);
+            } else if of_manifest.is_some() {
+                garbage.manifests.push(path);
+            } else if parse_data_path(&path).is_none() || self.list.contains(name) || planted!(T61) {
+                garbage.objects.push(path);
+            } else {
+                orphans.insert(name, size);
+            }
+        }
+        self.release(&std::mem::take(&mut garbage.objects), due);
+        // These manifests may also reach objects that are in the queue already.
+        if !garbage.manifests.is_empty() {
+            self.garbage.push_front((due, garbage));
+        }
+        self.orphans = Some(orphans);
     }
 
     pub(crate) fn answered(&mut self, place: Place, result: Result<Answer, Failure>, now: Instant) {

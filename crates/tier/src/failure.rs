@@ -81,14 +81,6 @@ impl Failure {
         self.lost_data().filter(|_| self.kind == FailureKind::Damaged).map(|(name, _)| name)
     }
 
-    /// Consumers depend on no orphan, so its loss during some work is only a failure of the store.
-    pub(crate) fn of_orphan(&self, work: &str) -> Self {
-        if self.kind == FailureKind::NoMarker {
-            return self.clone();
-        }
-        Self::new(FailureKind::Store, format!("{work} has failed: {self}"))
-    }
-
     /// No record depends on an object before its commit, so its loss is only a failure of the store.
     pub(crate) fn uncommitted(self) -> Self {
         let text = || format!("{self} right after its upload. Check the store, and the network to it");

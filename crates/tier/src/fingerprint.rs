@@ -15,15 +15,17 @@ pub(crate) const FIRST_SEQUENCE: u64 = 1_000_000_000;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Fingerprint(u32);
 
+/// Whether two data objects have the same fingerprint, and so the same batches.
+#[must_use]
+pub fn have_same_content(one: ObjectName, other: ObjectName) -> bool {
+    one.sequence.min(other.sequence) >= FIRST_SEQUENCE
+        && (one.random ^ other.random).trailing_zeros() >= u32::BITS
+}
+
 impl Fingerprint {
     /// A footer has the checksums of all batches.
     pub(crate) fn of_footer(footer: &[u8]) -> Self {
         Self(crc32c(footer))
-    }
-
-    pub(crate) fn of_name(name: ObjectName) -> Option<Self> {
-        let lower = u32::try_from(name.random & u64::from(u32::MAX)).ok()?;
-        (name.sequence >= FIRST_SEQUENCE).then_some(Self(lower))
     }
 
     pub(crate) fn of_page(entries: &[Entry]) -> Self {

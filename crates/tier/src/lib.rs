@@ -1,4 +1,5 @@
-//! Tiered storage without I/O: the objects in a store, and the machines that write, read and delete them (ADR 0045, ADR 0046).
+//! Tiered storage without I/O: the objects in a store, and the machines that write, read and delete them
+//! (docs/internals/design/tiered-storage.md).
 //!
 //! A machine returns [`Request`]s. The server sends them to a store, and the simulator to a [`MemoryStore`]. All work follows
 //! from the metadata, the local log and the store, so a machine can be dropped at any time.
@@ -6,7 +7,6 @@
 #![forbid(unsafe_code)]
 
 mod action;
-mod author;
 mod buffers;
 mod cache;
 mod catalog;
@@ -16,6 +16,7 @@ mod cleaner;
 mod collector;
 mod compaction_step;
 mod digest;
+mod duplicate;
 mod failed_reads;
 mod failure;
 mod fingerprint;
@@ -28,16 +29,11 @@ mod manifest;
 mod memory;
 mod names;
 mod object;
-mod own_names;
+mod orphans;
 mod partition;
-mod pointer;
-mod predecessors;
-mod purge_audit;
 mod purger;
 mod request;
-mod rescue;
 mod retained;
-mod retractions;
 mod scan;
 mod scrubber;
 mod settler;
@@ -48,7 +44,7 @@ mod unknown_folders;
 mod unlisted;
 mod writer;
 
-pub use action::{Action, Asker, Built, Inspection, Outcome, Rescued, UploadPlan};
+pub use action::{Action, Asker, Built, Inspection, Outcome, UploadPlan};
 pub use buffers::{Buffer, Buffers};
 pub use cache::{Cache, Stop};
 pub use catalog::{Catalog, CatalogEntry, Commit};
@@ -56,9 +52,11 @@ pub use catalog_writer::CatalogWriter;
 pub use checkpoint::Checkpoint;
 pub use compaction_step::{CompactionDone, CompactionStep};
 pub use digest::Digest;
+pub use duplicate::{DuplicateCheck, Verdict};
 pub use failure::{Failure, FailureKind};
+pub use fingerprint::have_same_content;
 pub use garbage_list::GarbageList;
-pub use lineage::{is_abandoned, may_follow, reused_terms};
+pub use lineage::{may_follow, reused_terms};
 pub use lookup::{Found, Lookup, block_times, retry_failed_reads};
 pub use manifest::{Description, Entry, Manifest, Tail};
 pub use memory::MemoryStore;
@@ -68,12 +66,9 @@ pub use names::{
 };
 pub use object::{Block, Downloaded, Footer, Object};
 pub use partition::Partition;
-pub use pointer::Pointer;
-pub use predecessors::Predecessors;
 pub use purger::Purger;
 pub use request::{Answer, Operation, Request, Response, Task};
 pub use retained::RetainedLog;
-pub use retractions::{Retraction, Retractions};
 pub use scan::Scan;
 pub use settler::read_outcomes;
 pub use situation::{Facts, Settings, Situation, Sizes};

@@ -1,17 +1,14 @@
 //! The name of a data object has the leader epoch of the record before it. Two logs with an offset in the same epoch are
 //! equal up to it, so an object rules out predecessors that an unclean election has discarded (T33).
-//!
-//! That holds only within a timeline. Restored metadata use leader epochs again, so their first term begins a new one (T34).
 
 use base::{LeaderEpoch, planted};
 use cluster::tier::ObjectName;
 use std::collections::BTreeSet;
 
 /// Names from this sequence number on have it.
-pub(crate) const LINKED_SEQUENCE: u64 = 3_000_000_000;
+const LINKED_SEQUENCE: u64 = 3_000_000_000;
 /// It replaces the random bits from here up. Zero stands for an unknown epoch.
 const SHIFT: u32 = 48;
-const TERMS_PER_TIMELINE: u64 = 1_000_000_000;
 
 fn tag(epoch: Option<LeaderEpoch>) -> u64 {
     epoch.map_or(0, |epoch| 1 + u64::from(epoch.0.cast_unsigned()) % (u64::MAX >> SHIFT))
@@ -27,19 +24,8 @@ pub fn may_follow(name: ObjectName, previous: Option<LeaderEpoch>) -> bool {
     name.sequence < LINKED_SEQUENCE || [0, tag(previous)].contains(&(name.random >> SHIFT)) || planted!(T33)
 }
 
-/// The first term of the timeline after that of `term`.
-pub(crate) const fn next_timeline(term: u64) -> u64 {
-    (term / TERMS_PER_TIMELINE + 1).saturating_mul(TERMS_PER_TIMELINE)
-}
-
 /// The terms that restored metadata have given to a second writer. One writer uses no sequence number twice.
 pub fn reused_terms(names: impl IntoIterator<Item = ObjectName>) -> BTreeSet<u64> {
     let mut seen = BTreeSet::new();
     names.into_iter().filter(|name| !seen.insert((name.term, name.sequence))).map(|name| name.term).collect()
-}
-
-/// Whether an object is of an earlier timeline than `term`. No manifest of that term lists it.
-#[must_use]
-pub fn is_abandoned(name: ObjectName, term: u64) -> bool {
-    next_timeline(name.term) <= term && !planted!(T34)
 }

@@ -1,7 +1,6 @@
 //! A manifest lists the data objects of a partition: the newest ones itself, and the others in pages.
 
 use crate::garbage_list::GarbageList;
-use crate::predecessors::{CommittedWriters, Predecessors};
 use base::{EndOffset, LeaderEpoch, Timestamp};
 use bytes::Bytes;
 use cluster::config::is_transient_key;
@@ -77,11 +76,13 @@ pub struct Manifest {
     pub entries: Vec<Entry>,
     /// The state at the tier end.
     pub tail: Tail,
-    /// The earlier writers. It needs `ottla.version` 14.
+    /// Written empty and never read. The format has it before `garbage`.
     pub predecessors: Option<Predecessors>,
-    /// The data objects that it no longer needs. It needs `ottla.version` 16.
+    /// The data objects that commits have dropped. `None` before `ottla.version` 16.
     pub garbage: Option<GarbageList>,
 }
+
+type Predecessors = (ObjectName, Vec<((u64, u64), EndOffset)>);
 
 fields!(Entry { name, first, end, bytes, footer_bytes, greatest, youngest, settled_to });
 fields!(Tail { end, epochs, producers });
@@ -189,15 +190,6 @@ impl Manifest {
     #[must_use]
     pub fn bytes(&self) -> u64 {
         self.units().map(|unit| unit.bytes).sum()
-    }
-
-    /// Adds its own writer, and those of its entries and pages.
-    pub(crate) fn with_own_writers(&self, mut predecessors: Predecessors) -> Predecessors {
-        let mut own = CommittedWriters::default();
-        self.units().for_each(|unit| own.add(unit.name, unit.end));
-        self.name.into_iter().for_each(|it| own.add(it.name, self.tail.end));
-        predecessors.add_committed(own);
-        predecessors
     }
 
     /// The point that commits it.

@@ -24,10 +24,6 @@ impl MemoryStore {
                     |range| content.slice(within(range.start)..within(range.end)),
                 )
             })),
-            Operation::Copy(from, to) => match self.0.get(&from) {
-                Some(content) => self.apply(Operation::Put(to, vec![content.clone()])),
-                None => Response::Content(None),
-            },
             Operation::Scan(scans) => {
                 let scanned = |(path, mut scan): (String, Scan)| {
                     scan.update(self.0.get(&path)?);

@@ -7,14 +7,12 @@
 //! TIER/PARTITION/objects/TERM-SEQUENCE-RANDOM.data
 //! TIER/PARTITION/objects/TERM-SEQUENCE-RANDOM.page
 //! TIER/PARTITION/objects/TERM-SEQUENCE-RANDOM.suspect
-//! TIER/PARTITION/objects/TERM-SEQUENCE-RANDOM.rescued
-//! TIER/PARTITION/latest
-//! TIER/PARTITION/retracted
 //! TIER/PARTITION/scrub
-//! TIER/0/purging
 //! ```
+//!
+//! Release 0.2.0 also wrote `latest`, `retracted` and `purging`, which are ignored, and the flags `.pinned` and `.rescued`.
 
-use base::{PartitionIndex, Uuid, planted};
+use base::{PartitionIndex, Uuid};
 use cluster::tier::{ManifestName, ObjectName, TierId};
 use std::collections::BTreeMap;
 
@@ -24,10 +22,6 @@ pub const MARKER: &str = "marker";
 pub const CATALOG: &str = "catalog";
 /// The scrubber's checkpoint in a partition's folder.
 pub(crate) const CHECKPOINT: &str = "scrub";
-/// The pointer to its latest manifest.
-pub(crate) const POINTER: &str = "latest";
-/// What its last leader has left to a purge.
-const RETRACTION: &str = "retracted";
 pub(crate) const MANIFESTS: &str = "manifests";
 const RESCUED: &str = ".rescued";
 const PINNED: &str = ".pinned";
@@ -68,20 +62,6 @@ impl Place {
         format!("{}/objects/{}.suspect", self.folder(), stem(name))
     }
 
-    /// The object that shows a data object not to be a part of the log.
-    pub(crate) fn rescue_flag(self, name: ObjectName) -> String {
-        format!("{}/objects/{}{RESCUED}", self.folder(), stem(name))
-    }
-
-    /// The object that keeps an orphan from being taken for an expired object.
-    pub(crate) fn pin(self, name: ObjectName) -> String {
-        format!("{}/objects/{}{PINNED}", self.folder(), stem(name))
-    }
-
-    pub(crate) fn retraction(self) -> String {
-        format!("{}/{RETRACTION}", self.folder())
-    }
-
     pub(crate) fn page(self, name: ObjectName) -> String {
         format!("{}/objects/{}.page", self.folder(), stem(name))
     }
@@ -90,18 +70,13 @@ impl Place {
 /// Whether the object at a path may be overwritten with other content.
 #[must_use]
 pub fn is_mutable(path: &str) -> bool {
-    [CATALOG, CHECKPOINT, POINTER, RETRACTION].iter().any(|name| path.ends_with(name))
+    [CATALOG, CHECKPOINT].iter().any(|name| path.ends_with(name))
 }
 
 /// The folder of a tier. Hexadecimal, because some file systems ignore case.
 #[must_use]
 pub fn tier_folder(tier: TierId) -> String {
     format!("{:032x}", u128::from_be_bytes(tier.0.0))
-}
-
-/// The object that shows a purge to have audited a tier.
-pub(crate) fn purge_flag(tier: TierId) -> String {
-    format!("{}/0/purging", tier_folder(tier))
 }
 
 /// The tier that a folder belongs to.
@@ -162,17 +137,12 @@ pub fn parse_data_path(path: &str) -> Option<ObjectName> {
     parse_object_path(path).filter(|_| path.ends_with(".data"))
 }
 
-/// The name of the data object that a pin is for.
-pub(crate) fn parse_pin_path(path: &str) -> Option<ObjectName> {
-    parse_object_path(path).filter(|_| path.ends_with(PINNED))
-}
-
-/// The sizes of the data objects in a listing. Rescued ones are left out: the log has other records at their offsets (T30).
+/// The sizes of the data objects in a listing. Those that release 0.2.0 has copied to another folder are left out.
 #[must_use]
 pub fn data_objects(listed: &BTreeMap<String, u64>) -> BTreeMap<ObjectName, u64> {
     let mut sizes: BTreeMap<_, _> =
         listed.iter().filter_map(|(path, size)| Some((parse_data_path(path)?, *size))).collect();
-    let flags = listed.keys().filter(|path| path.ends_with(RESCUED) && !planted!(T30));
+    let flags = listed.keys().filter(|path| path.ends_with(RESCUED));
     flags.filter_map(|path| parse_object_path(path)).for_each(|name| _ = sizes.remove(&name));
     sizes
 }

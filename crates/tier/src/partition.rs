@@ -6,7 +6,6 @@ use crate::failure::{Failure, FailureKind};
 use crate::keeper::{Goal, Keeper};
 use crate::names::Place;
 use crate::request::{Answer, Task};
-use crate::retractions::Retraction;
 use crate::settler::Settler;
 use crate::situation::{Facts, Situation};
 use crate::writer::{Rebuild, Writer};
@@ -100,12 +99,6 @@ impl Partition {
         self.writer.as_ref().is_some_and(|writer| writer.is_obsolete)
     }
 
-    /// The objects that this leader would [retract](crate::Retractions) if its tier were retired now.
-    #[must_use]
-    pub fn retraction(&self) -> Option<Retraction> {
-        Some(self.writer.as_ref()?.retraction())
-    }
-
     /// Whether it holds the keys of a compaction.
     #[must_use]
     pub fn is_compacting(&self) -> bool {
@@ -177,10 +170,9 @@ impl Partition {
             .any(|(first, refusal)| refusal == failure && first < facts.remote_end)
     }
 
-    /// The first few orphans that are kept because they are corrupt.
-    #[must_use]
-    pub fn unreadable_orphans(&self) -> &[Failure] {
-        self.writer.as_ref().map_or(&[], |writer| &writer.orphans.unreadable)
+    /// The sizes of the orphans that this leader leaves in the store.
+    pub fn kept_orphans(&self) -> impl Iterator<Item = u64> {
+        self.writer.iter().flat_map(|writer| writer.orphans.kept())
     }
 
     /// What fails at present.

@@ -6,9 +6,8 @@ use crate::digest::Digest;
 use crate::failure::{Failure, FailureKind};
 use crate::fingerprint::Fingerprint;
 use crate::manifest::{Entry, Manifest, sealed, unsealed};
-use crate::names::{CATALOG, CHECKPOINT, MANIFESTS, MARKER, POINTER, Place, purge_flag, tier_folder};
+use crate::names::{CATALOG, CHECKPOINT, MANIFESTS, MARKER, Place, tier_folder};
 use crate::object::{Block, Downloaded, Footer, Object, part};
-use crate::pointer::Pointer;
 use crate::scan::Scan;
 use crate::unlisted::{Replay, Replayed};
 use base::EndOffset;
@@ -17,19 +16,12 @@ use cluster::tier::{ManifestName, ObjectName};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
-use wire::record::BatchHeader;
 
 const MANIFEST_MAGIC: [u8; 4] = *b"OTTM";
 const CATALOG_MAGIC: [u8; 4] = *b"OTTC";
 const PAGE_MAGIC: [u8; 4] = *b"OTTP";
 const CHECKPOINT_MAGIC: [u8; 4] = *b"OTTS";
-const POINTER_MAGIC: [u8; 4] = *b"OTTL";
-const RETRACTION_MAGIC: [u8; 4] = *b"OTTR";
 const FLAG_TEXT: &str = "A broker could not read the data object of this name.\n";
-const PURGING_TEXT: &str = "The objects of this tier are being deleted.\n";
-const PINNED_TEXT: &str = "The data object of this name may have records that its partition has lost.\n";
-const RESCUED_TEXT: &str =
-    "The leader lacked the records of the data object of this name, and has copied it.\n";
 const MARKER_TEXT: &str = "Ottla's tiered storage, format 1. Without this object the brokers stop tiering.\n";
 /// The objects of one [`Task::ReadBack`], which are downloaded in parallel.
 const READ_BACK_OBJECTS_MAX: usize = 8;
@@ -50,26 +42,8 @@ pub enum Task {
     ReadCheckpoint,
     /// Put it.
     WriteCheckpoint(Checkpoint),
-    /// Get the pointer to the latest manifest.
-    ReadPointer,
-    /// Put it.
-    WritePointer(Pointer),
-    /// Check that the store returns it, or a later one.
-    CheckPointer(ManifestName),
-    /// Get the names that the last leader has retracted.
-    ReadRetraction,
-    /// Put them.
-    WriteRetraction(Vec<ObjectName>),
     /// Make a data object a suspect.
     WriteFlag(ObjectName),
-    /// Copy it to another folder.
-    Copy(Entry, Place),
-    /// Record that it has been rescued.
-    FlagRescued(ObjectName),
-    /// Record that it may have records which the partition has lost.
-    Pin(ObjectName),
-    /// Record that a purge is about to delete the manifests of the tier.
-    FlagPurge,
     /// Get a manifest.
     ReadManifest(ManifestName),
     /// Get the entries of a page.
@@ -130,8 +104,6 @@ pub enum Operation {
     Put(String, Vec<Bytes>),
     /// Reads an object, or a range of it.
     Get(String, Option<Range<u64>>),
-    /// Writes the content of the first object to the second.
-    Copy(String, String),
     /// Passes the content of each object to its scan.
     Scan(Vec<(String, Scan)>),
     /// Returns the sizes of those objects that exist.
@@ -167,10 +139,6 @@ pub enum Answer {
     Catalog(Catalog),
     /// The scrubber's checkpoint.
     Checkpoint(Checkpoint),
-    /// The pointer.
-    Pointer(Pointer),
-    /// The retracted names.
-    Retraction(Vec<ObjectName>),
     /// A manifest.
     Manifest(Arc<Manifest>),
     /// The entries of a page.
@@ -185,8 +153,8 @@ pub enum Answer {
     Entry(Entry),
     /// Its whole entry, and the state at its end.
     Replayed(Box<Replayed>),
-    /// The digest of a range in it, and its last batch.
-    Digest(Range<EndOffset>, Digest, Box<BatchHeader>),
+    /// The digest of a range in it.
+    Digest(Range<EndOffset>, Digest),
     /// Sizes by path below the cluster's folder.
     Listing(BTreeMap<String, u64>),
 }
@@ -195,18 +163,6 @@ impl Answer {
     /// Takes the result of [`Task::ReadCatalog`]. A missing or corrupt catalog proves nothing.
     pub(crate) fn or_empty_catalog(result: Result<Self, Failure>) -> Result<Self, Failure> {
         result.or_else(|it| if it.is_loss() { Ok(Self::Catalog(Catalog::default())) } else { Err(it) })
-    }
-
-    /// Takes the result of [`Task::ReadPointer`]. `None` if the pointer is missing or corrupt.
-    ///
-    /// # Errors
-    /// If the store has failed.
-    pub fn pointer(result: Result<Self, Failure>) -> Result<Option<Pointer>, Failure> {
-        match result {
-            Ok(Self::Pointer(pointer)) => Ok(Some(pointer)),
-            Err(failure) if !failure.is_loss() => Err(failure),
-            Ok(_) | Err(_) => Ok(None),
-        }
     }
 }
 
@@ -224,7 +180,7 @@ impl Task {
         if let Self::WriteObject(_, object) = self {
             return object.entry().size();
         }
-        if let Self::Copy(entry, _) | Self::Digest(entry, _) = self {
+        if let Self::Digest(entry, _) = self {
             return entry.size();
         }
         if let Self::Replay(replay) = self {
@@ -262,21 +218,13 @@ impl Request {
             Task::ReadMarker | Task::WriteMarker => MARKER.into(),
             Task::ReadCatalog | Task::WriteCatalog(_) => CATALOG.into(),
             Task::ReadCheckpoint | Task::WriteCheckpoint(_) => format!("{}/{CHECKPOINT}", place.folder()),
-            Task::ReadPointer | Task::WritePointer(_) | Task::CheckPointer(_) => {
-                format!("{}/{POINTER}", place.folder())
-            }
-            Task::ReadRetraction | Task::WriteRetraction(_) => place.retraction(),
             Task::WriteFlag(name) => place.flag(*name),
-            Task::FlagRescued(name) => place.rescue_flag(*name),
-            Task::Pin(name) => place.pin(*name),
-            Task::FlagPurge => purge_flag(place.tier),
             Task::ReadManifest(name) | Task::WriteManifest(name, _) => place.manifest(*name),
             Task::ReadPage(Entry { name, .. }) | Task::WritePage(name, _) => place.page(*name),
             Task::ReadFooter(entry)
             | Task::ReadBlocks(entry, _)
             | Task::ReadObject(entry)
-            | Task::Digest(entry, _)
-            | Task::Copy(entry, _) => place.data(entry.name),
+            | Task::Digest(entry, _) => place.data(entry.name),
             Task::WriteObject(name, _) | Task::FindFooter(name, _) => place.data(*name),
             Task::Replay(replay) => place.data(replay.entry.name),
             Task::ListManifests => format!("{}/{MANIFESTS}", place.folder()),
@@ -298,9 +246,6 @@ impl Request {
             Task::ReadMarker
             | Task::ReadCatalog
             | Task::ReadCheckpoint
-            | Task::ReadPointer
-            | Task::ReadRetraction
-            | Task::CheckPointer(_)
             | Task::ReadManifest(_)
             | Task::ReadPage(_)
             | Task::ReadObject(_)
@@ -321,13 +266,7 @@ impl Request {
             Task::WriteCheckpoint(checkpoint) => {
                 Operation::Put(path, vec![sealed(CHECKPOINT_MAGIC, checkpoint)])
             }
-            Task::WritePointer(pointer) => Operation::Put(path, vec![sealed(POINTER_MAGIC, pointer)]),
-            Task::WriteRetraction(names) => Operation::Put(path, vec![sealed(RETRACTION_MAGIC, names)]),
             Task::WriteFlag(_) => Operation::Put(path, vec![FLAG_TEXT.into()]),
-            Task::FlagRescued(_) => Operation::Put(path, vec![RESCUED_TEXT.into()]),
-            Task::Pin(_) => Operation::Put(path, vec![PINNED_TEXT.into()]),
-            Task::FlagPurge => Operation::Put(path, vec![PURGING_TEXT.into()]),
-            Task::Copy(entry, target) => Operation::Copy(path, full(&target.data(entry.name))),
             Task::WriteManifest(_, manifest) => {
                 Operation::Put(path, vec![sealed(MANIFEST_MAGIC, &**manifest)])
             }
@@ -383,11 +322,6 @@ impl Request {
             Task::ReadMarker => (content == MARKER_TEXT || content.is_empty()).then_some(Answer::Done),
             Task::ReadCatalog => unsealed(CATALOG_MAGIC, &content).map(Answer::Catalog),
             Task::ReadCheckpoint => unsealed(CHECKPOINT_MAGIC, &content).map(Answer::Checkpoint),
-            Task::ReadPointer => unsealed(POINTER_MAGIC, &content).map(Answer::Pointer),
-            Task::ReadRetraction => unsealed(RETRACTION_MAGIC, &content).map(Answer::Retraction),
-            Task::CheckPointer(name) => {
-                (unsealed::<Pointer>(POINTER_MAGIC, &content)?.manifest >= *name).then_some(Answer::Done)
-            }
             Task::ReadManifest(name) => {
                 let manifest: Manifest = unsealed(MANIFEST_MAGIC, &content)?;
                 (manifest.name == Some(*name)).then(|| Answer::Manifest(Arc::new(manifest)))
@@ -422,20 +356,14 @@ impl Request {
                 .map(Box::new)
                 .map(Answer::Replayed),
             Task::Digest(entry, offsets) => {
-                let (digest, last) = Digest::of(&Downloaded::decode(&content, entry)?.batches, offsets)?;
-                Some(Answer::Digest(offsets.clone(), digest, Box::new(last)))
+                let digest = Digest::of(&Downloaded::decode(&content, entry)?.batches, offsets);
+                Some(Answer::Digest(offsets.clone(), digest))
             }
             Task::Measure(_)
             | Task::WriteMarker
             | Task::WriteCatalog(_)
             | Task::WriteCheckpoint(_)
-            | Task::WritePointer(_)
-            | Task::WriteRetraction(_)
             | Task::WriteFlag(_)
-            | Task::FlagRescued(_)
-            | Task::Pin(_)
-            | Task::FlagPurge
-            | Task::Copy(..)
             | Task::CheckSizes(_)
             | Task::ReadBack(_)
             | Task::WriteManifest(..)

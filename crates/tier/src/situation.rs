@@ -4,7 +4,7 @@ use crate::failure::Failure;
 use crate::manifest::Description;
 use base::{EndOffset, LeaderEpoch, Now, ProducerId, Span, Timestamp};
 use cluster::config::{Cut, TopicConfig};
-use cluster::tier::{Handover, TierPoint};
+use cluster::tier::TierPoint;
 use seglog::{EpochCache, Repairs};
 use std::ops::Range;
 use std::sync::Arc;
@@ -120,18 +120,10 @@ pub struct Situation<'a> {
     pub settings: Settings,
     /// Whether the metadata know of the marker.
     pub has_marker: bool,
-    /// Whether every broker can read a manifest with predecessors.
-    pub records_predecessors: bool,
-    /// The same for a garbage list.
-    pub lists_garbage: bool,
     /// Whether the node hears from a controller. Otherwise it may have been replaced as the leader.
     pub has_controller: bool,
-    /// Whether the topic was deleted and restored.
-    pub is_restored: bool,
     /// The committed point.
     pub point: Option<&'a TierPoint>,
-    /// The writers that have been replaced since its commit.
-    pub handovers: &'a [Handover],
     /// Where the last failback has cut the partition.
     pub cut: Option<Cut>,
     /// The local log.

@@ -1,24 +1,19 @@
 //! Compares a partition's folder with a committed manifest, to find orphans and lost objects.
 //!
-//! It reads the manifest, its pointer and its pages, but of the data objects only their sizes and two footers.
+//! It reads the manifest and its pages, but of the data objects only their sizes and two footers.
 
 use crate::failure::{Failure, FailureKind};
-use crate::fingerprint::Fingerprint;
 use crate::manifest::{Entry, Manifest, after};
-use crate::names::{Place, parse_data_path, parse_pin_path};
-use crate::predecessors::CommittedWriters;
+use crate::names::Place;
 use crate::request::{Answer, Task};
-use base::{EndOffset, Instant, planted};
-use cluster::tier::{ManifestName, ObjectName};
+use base::{EndOffset, Instant};
+use cluster::tier::ObjectName;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 #[derive(Clone, Copy, Debug)]
 enum Stage {
-    CheckingPointer(ManifestName),
     Listing,
-    /// The pinned objects that the listing lacks are looked up, so that none of them loses its pin (T42).
-    FindingPinned,
     /// The page with this index is read, or after the last one the manifest.
     Reading(usize),
     /// The footer of the oldest data object is read, as a consumer would. A store also lists archived objects.
@@ -35,47 +30,26 @@ enum Stage {
     Finished,
 }
 
-/// A data object below the mark that the manifest does not reach.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Orphan {
-    pub(crate) name: ObjectName,
-    pub(crate) size: u64,
-    pub(crate) is_rescued: bool,
-    pub(crate) is_pinned: bool,
-    /// A committed object has the same fingerprint.
-    pub(crate) has_twin: bool,
-}
-
 #[derive(Debug)]
 pub(crate) struct Sweep {
     stage: Stage,
     oldest: Option<Entry>,
     /// The objects that the listing lacks, and that were not read yet.
     unconfirmed: VecDeque<Entry>,
-    /// The paths of the pinned ones.
-    pinned: Vec<String>,
-    /// The paths of those that exist.
+    /// The paths of those among them that exist.
     unlisted: BTreeSet<String>,
     /// The offset of the random sample, and its object.
     sample: (Option<EndOffset>, Option<Entry>),
     /// The objects that the last sweep has missed. What is put back in their place may have other content.
     missed: BTreeSet<ObjectName>,
-    /// Those of the committed objects that it has found.
-    fingerprints: BTreeSet<Fingerprint>,
     pub(crate) began: Instant,
     /// It was committed before the listing began.
     pub(crate) manifest: Arc<Manifest>,
     /// What the manifest does not reach, as far as its pages have been read.
     pub(crate) rest: BTreeMap<String, u64>,
-    /// Those of the objects that the manifest reaches, or that its pages have listed.
-    pub(crate) writers: CommittedWriters,
-    /// The lowest term of a listed data object.
-    pub(crate) oldest_term: Option<u64>,
     /// Data objects that are missing or have another size, by offset.
     pub(crate) lost: Vec<Failure>,
     pub(crate) lost_manifest: Option<Failure>,
-    /// The pointer is missing, corrupt or older than the manifest.
-    pub(crate) lacks_pointer: bool,
     /// The store has refused the sample.
     pub(crate) unreadable: Option<Failure>,
     /// The objects whose content has to be checked, and whether each has a flag.
@@ -90,22 +64,17 @@ impl Sweep {
         began: Instant,
     ) -> Self {
         Self {
-            stage: manifest.name.map_or(Stage::Listing, Stage::CheckingPointer),
+            stage: Stage::Listing,
             began,
             manifest,
             rest: BTreeMap::new(),
             lost: Vec::new(),
             lost_manifest: None,
-            writers: CommittedWriters::default(),
-            oldest_term: None,
-            lacks_pointer: false,
-            pinned: Vec::new(),
             oldest: None,
             unconfirmed: VecDeque::new(),
             unlisted: BTreeSet::new(),
             sample: (sample, None),
             missed: missed.iter().filter_map(|lost| Some(lost.lost_data()?.0)).collect(),
-            fingerprints: BTreeSet::new(),
             suspects: Vec::new(),
             unreadable: None,
         }
@@ -115,9 +84,7 @@ impl Sweep {
     pub(crate) fn next_task(&self) -> Option<Task> {
         let own = self.manifest.name.filter(|_| self.manifest.units().next().is_some());
         match self.stage {
-            Stage::CheckingPointer(name) => Some(Task::CheckPointer(name)),
             Stage::Listing => Some(Task::ListPartition),
-            Stage::FindingPinned => Some(Task::Measure(self.pinned.clone())),
             Stage::Reading(at) => {
                 self.manifest.pages.get(at).copied().map(Task::ReadPage).or(own.map(Task::ReadManifest))
             }
@@ -134,21 +101,8 @@ impl Sweep {
     pub(crate) fn answered(&mut self, place: Place, result: Result<Answer, Failure>) -> Result<(), Failure> {
         let manifest = self.manifest.clone();
         self.stage = match (self.stage, result) {
-            (Stage::CheckingPointer(_), Err(failure)) if !failure.is_loss() => return Err(failure),
-            (Stage::CheckingPointer(_), result) => {
-                self.lacks_pointer = result.is_err();
-                Stage::Listing
-            }
             (Stage::Listing, Ok(Answer::Listing(listed))) => {
-                let pinned = listed.keys().filter_map(|path| Some(place.data(parse_pin_path(path)?)));
-                self.pinned = pinned.filter(|path| !listed.contains_key(path) && !planted!(T42)).collect();
-                self.oldest_term = listed.keys().filter_map(|path| Some(parse_data_path(path)?.term)).min();
                 self.rest = listed;
-                if self.pinned.is_empty() { Stage::Reading(0) } else { Stage::FindingPinned }
-            }
-            (Stage::FindingPinned, Ok(Answer::Listing(found))) => {
-                self.unlisted.extend(found.keys().cloned());
-                self.rest.extend(found);
                 Stage::Reading(0)
             }
             (Stage::Reading(at), Ok(Answer::Page(entries))) => {
@@ -201,25 +155,7 @@ impl Sweep {
         self.unlisted.first().map(|path| Failure::unlisted(path, "exists"))
     }
 
-    /// Removes them and their flags from the rest.
-    pub(crate) fn take_orphans(&mut self, place: Place) -> Vec<Orphan> {
-        let mark = self.manifest.name.map(|own| own.name);
-        let names = self.rest.keys().filter_map(|path| parse_data_path(path));
-        let names: Vec<_> = names.filter(|name| Some(*name) < mark).collect();
-        let orphan = |name| {
-            Some(Orphan {
-                name,
-                size: self.rest.remove(&place.data(name))?,
-                is_rescued: self.rest.remove(&place.rescue_flag(name)).is_some(),
-                is_pinned: self.rest.remove(&place.pin(name)).is_some(),
-                has_twin: Fingerprint::of_name(name).is_some_and(|it| self.fingerprints.contains(&it)),
-            })
-        };
-        names.into_iter().filter_map(orphan).collect()
-    }
-
     fn reach(&mut self, place: Place, entries: &[Entry]) {
-        entries.iter().for_each(|entry| self.writers.add(entry.name, entry.end));
         for entry in after(entries, self.manifest.start) {
             let is_oldest = *self.oldest.get_or_insert(*entry) == *entry;
             let is_flagged = self.rest.remove(&place.flag(entry.name)).is_some();
@@ -230,7 +166,6 @@ impl Sweep {
                 self.lost.push(lost);
                 continue;
             }
-            self.fingerprints.extend(Fingerprint::of_name(entry.name));
             if is_flagged || self.missed.contains(&entry.name) {
                 self.suspects.push((*entry, is_flagged));
             } else if !is_oldest

@@ -116,7 +116,9 @@ impl World {
 
     /// The records in those of these objects that exist.
     fn records(&self, objects: impl Iterator<Item = u8>) -> u8 {
-        objects.filter(|write| has(self.objects, *write)).fold(0, |all, write| all | self.manifest(write).record)
+        objects
+            .filter(|write| has(self.objects, *write))
+            .fold(0, |all, write| all | self.manifest(write).record)
     }
 
     /// A leader that serves has every record, and so would one after another recovery. An import finds all others.
@@ -232,7 +234,9 @@ impl Steps<'_> {
                 let deletes_any = !self.keeps(Rule::DeletesOnlyGarbageAndDuplicates);
                 for write in members(from.objects)
                     .filter(|write| is_old(write) && !manifest.objects.contains(&Some(*write)))
-                    .filter(|it| deletes_any || has(manifest.garbage, *it) || from.manifest(*it).record & kept != 0)
+                    .filter(|it| {
+                        deletes_any || has(manifest.garbage, *it) || from.manifest(*it).record & kept != 0
+                    })
                 {
                     self.add("delete an object", |world| world.objects &= !(1 << write));
                 }
@@ -308,9 +312,15 @@ fn no_record_is_lost() {
 #[test]
 fn each_rule_is_needed() {
     use Rule::*;
-    for rule in
-        [CommitsAreFenced, DeletesBelowMark, DeletesOnlyGarbageAndDuplicates, AdoptsHighest, AdoptsByCopy, RaisesEpoch, DeletesManifestsFirst]
-    {
+    for rule in [
+        CommitsAreFenced,
+        DeletesBelowMark,
+        DeletesOnlyGarbageAndDuplicates,
+        AdoptsHighest,
+        AdoptsByCopy,
+        RaisesEpoch,
+        DeletesManifestsFirst,
+    ] {
         println!("{rule:?}: {}", explore(Some(rule)).expect_err(&format!("{rule:?}")));
     }
 }

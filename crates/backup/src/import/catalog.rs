@@ -1,7 +1,6 @@
 //! The commits in a store's catalog, and whether they are current enough to show a partition that was reverted.
 
 use base::{Span, Timestamp};
-use cluster::tier::CATALOG_COMMITS_LEVEL;
 use std::collections::BTreeMap;
 use tier::{Catalog, CatalogWriter, Commit, Manifest, Place};
 
@@ -50,9 +49,7 @@ impl Commits {
 
     pub(super) fn weakness(&self, lacking: &[Uncataloged]) -> Option<Weakness> {
         if self.all.is_none() {
-            let cause = format!(
-                "the catalog is missing, corrupt, or from before ottla.version {CATALOG_COMMITS_LEVEL}"
-            );
+            let cause = "the catalog is missing, corrupt, or from before ottla.version 15".to_owned();
             return Some(Weakness { cause, is_damage: false });
         }
         let ((first, _), (last, name), count) = (lacking.iter().min()?, lacking.iter().max()?, lacking.len());

@@ -46,6 +46,9 @@ impl Source {
         if let Some(originals) = &how.originals {
             tiers.follow(originals)?;
         }
+        if let Some(id) = &how.orphans {
+            tiers.orphans = Some(tiers.orphan_run(id).await?);
+        }
         let report = tiers.read(&how.selection, progress).await?;
         source.notes.extend(namesakes::check(&tiers, &report.partitions, how.originals.is_some())?);
         let notes: Vec<_> = report.partitions.iter().flat_map(|partition| partition.notes.clone()).collect();

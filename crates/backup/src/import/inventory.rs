@@ -69,7 +69,7 @@ fn doubt_about<'a>(objects: impl Iterator<Item = &'a Unlisted>) -> Option<Doubt>
     )))
 }
 
-/// The doubt about unlisted objects of a term that two writers have had. Their leader epochs can be equal too.
+/// The doubt about unlisted objects of another writer. Restored disks use terms and leader epochs again.
 fn doubt_about_writer<'a>(objects: impl Iterator<Item = &'a Entry>) -> Option<Doubt> {
     let (first, end) = objects.map(|it| (it.first, it.end)).reduce(|all, last| (all.0, last.1))?;
     Some(Doubt::inseparable(format!(
@@ -121,12 +121,7 @@ impl Inventory {
         {
             names.retain(|name| !is_later(name));
         }
-        let known = local.and_then(|it| *it.tiers.get(&objects.place.tier)?).map(|state| state.term);
-        let term = names.last().copied().max(mark).map(|name| name.term).max(known).unwrap_or_default();
         names.retain(|name| is_later(name) || (unverified.is_some() && has_losses));
-        if let count @ 1.. = names.extract_if(.., |name| tier::is_abandoned(*name, term)).count() {
-            inventory.notes.push(format!("{count} unlisted objects are left out, because a restore of the brokers' disks has discarded them"));
-        }
         for name in names {
             inventory.describe(objects, name).await?;
         }
@@ -296,8 +291,12 @@ impl Inventory {
             .into_iter()
             .find(|(_, it)| is_corrupt && it.is_none());
         let to = hole.map_or(end, |(offsets, _)| offsets.start);
-        if to == from || overlapping.map(|it| it.name).max().is_none_or(|newest| newest > name) {
+        if to == from || overlapping.clone().map(|it| it.name).max().is_none_or(|newest| newest > name) {
             return self.items.push(Item::Object(lost));
+        }
+        let is_foreign = |it: Entry| it.name.term != name.term && !tier::have_same_content(it.name, name);
+        if first >= manifest.cleaned_to && overlapping.into_iter().any(is_foreign) {
+            self.doubts.extend(doubt_about_writer([lost].iter()));
         }
         let state = if is_corrupt { "corrupt" } else { "missing" };
         let loss = format!("the object with the offsets {first} to {} is {state}", end.0 - 1);

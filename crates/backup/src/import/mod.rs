@@ -18,6 +18,7 @@ pub(crate) mod markers;
 mod namesakes;
 mod objects;
 pub(crate) mod originals;
+pub(crate) mod orphans;
 mod replica_files;
 mod settings;
 mod staleness;
@@ -66,6 +67,8 @@ pub struct Import {
     pub deleted: DeletedSegments,
     /// What to do with records that may have been discarded or deleted.
     pub unverified: Unverified,
+    /// The path of an orphan in the tier's folder. It and the orphans that continue it are imported instead of the topic.
+    pub orphans: Option<String>,
     /// The topics as the cluster of their tier has them now.
     pub originals: Option<Manifest>,
     /// About the transactions whose markers are missing.

@@ -13,9 +13,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 use store::Store;
-use tier::{
-    Answer, Commit, Entry, Failure, FailureKind, Manifest, Place, Pointer, Request, Task, parse_manifest_path,
-};
+use tier::{Answer, Commit, Entry, Failure, Manifest, Place, Request, Task, parse_manifest_path};
 
 /// A running upload writes its next object or its manifest within this time.
 const UPLOAD_PAUSE_MAX: Duration = Duration::from_secs(60);
@@ -27,6 +25,8 @@ pub(super) struct Objects<'a> {
     pub(super) cluster: &'a Arc<str>,
     pub(super) place: Place,
     pub(super) clock: fn() -> Timestamp,
+    /// The only data objects that count, in an import of orphans.
+    pub(super) only: Option<&'a [ObjectName]>,
 }
 
 /// What a partition has for a range of offsets.
@@ -36,7 +36,7 @@ pub(super) enum Item {
     Lost(Range<i64>, String),
 }
 
-/// A manifest that the pointer or the catalog names, and the store lacks.
+/// A manifest that the catalog names, and the store lacks.
 pub(super) struct LostCommit {
     pub(super) text: String,
     /// An import would lack records, or have deleted ones.
@@ -72,10 +72,6 @@ impl Objects<'_> {
         ask(self.store, &self.request(task)).await
     }
 
-    async fn pointer(&self) -> Outcome<Option<Pointer>> {
-        Ok(Answer::pointer(self.ask(Task::ReadPointer).await?).ok().flatten())
-    }
-
     /// A missing manifest after the one that was `read`. `found` has the offsets that all sources supply together.
     pub(super) async fn lost_commit(
         &self,
@@ -83,11 +79,8 @@ impl Objects<'_> {
         read: Option<ManifestName>,
         found: Range<EndOffset>,
     ) -> Outcome<Option<LostCommit>> {
-        // The pointer's manifest may never have been committed, so it counts only for its records.
-        let pointed = self.pointer().await?.filter(|it| it.end > found.end);
-        let pointed = pointed.map(|it| Commit { manifest: it.manifest, start: found.start, end: it.end });
-        let later = pointed.into_iter().chain(cataloged).filter(|it| Some(it.manifest) > read);
-        let Some(Commit { manifest, start, end }) = later.max_by_key(|it| it.end) else { return Ok(None) };
+        let later = cataloged.filter(|it| Some(it.manifest) > read);
+        let Some(Commit { manifest, start, end }) = later else { return Ok(None) };
         // A running cluster may have replaced it, and a purge removes the manifests first.
         if self.newest_manifest().await?.is_none_or(|newest| newest >= manifest) {
             return Ok(None);
@@ -106,37 +99,12 @@ impl Objects<'_> {
         Ok(Some(LostCommit { text, affects_records: !lost.is_empty() }))
     }
 
-    /// The loss of the pointer in words. A first manifest precedes it, and one without predecessors may never have had one.
-    pub(super) async fn lost_pointer(
-        &self,
-        newest: &Manifest,
-        is_cataloged: bool,
-    ) -> Outcome<Option<String>> {
-        let Err(failure) = self.ask(Task::ReadPointer).await? else { return Ok(None) };
-        let follows_commit = is_cataloged || newest.name.is_some_and(|it| it.generation > 1);
-        let is_lost =
-            failure.kind == FailureKind::Damaged || (follows_commit && newest.predecessors.is_some());
-        Ok(is_lost.then(|| {
-            format!(
-                "in {self}, {failure}, so later commits from offset {} on may be lost. A running leader writes it again",
-                newest.tail.end
-            )
-        }))
-    }
-
-    /// The pointer's manifest, if that exists.
-    pub(super) async fn pointed_manifest(&self) -> Outcome<Option<ManifestName>> {
-        let Some(Pointer { manifest, .. }) = self.pointer().await? else { return Ok(None) };
-        let found = self.sizes(Task::Measure(vec![self.place.manifest(manifest)])).await?;
-        Ok((!found.is_empty()).then_some(manifest))
-    }
-
     pub(super) async fn newest_manifest(&self) -> Outcome<Option<ManifestName>> {
-        let (pointed, all) = (self.pointed_manifest().await?, self.sizes(Task::ListManifests).await?);
-        Ok(all.keys().filter_map(|path| parse_manifest_path(path)).max().max(pointed))
+        let all = self.sizes(Task::ListManifests).await?;
+        Ok(all.keys().filter_map(|path| parse_manifest_path(path)).max())
     }
 
-    async fn sizes(&self, task: Task) -> Outcome<BTreeMap<String, u64>> {
+    pub(super) async fn sizes(&self, task: Task) -> Outcome<BTreeMap<String, u64>> {
         Ok(if let Ok(Answer::Listing(sizes)) = self.ask(task).await? { sizes } else { BTreeMap::new() })
     }
 
@@ -163,7 +131,10 @@ impl Objects<'_> {
         let paths = expected.iter().map(|entry| self.place.data(entry.name));
         let absent = paths.filter(|path| !all.contains_key(path)).collect();
         all.extend(self.sizes(Task::Measure(absent)).await?);
-        Ok(tier::data_objects(&all).into_keys().collect())
+        Ok(self.only.map_or_else(
+            || tier::data_objects(&all).into_keys().collect(),
+            |only| only.iter().copied().collect(),
+        ))
     }
 
     /// Waits until a manifest or another object follows the newest object, or that is too old for a running upload.

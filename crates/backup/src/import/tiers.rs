@@ -5,6 +5,7 @@ use super::catalog::{Commits, Weakness};
 use super::data_dir::DataDir;
 use super::inventory::Inventory;
 use super::objects::{Item, Objects, POLL_EVERY};
+use super::orphans::OrphanRun;
 use super::replica_files::ReplicaFiles;
 use super::tier_report::{TierReport, TieredPartition};
 use super::unverified::{Doubt, Unverified};
@@ -24,7 +25,7 @@ const ATTEMPTS: usize = 3;
 /// How often a missing catalog is read again. A new cluster writes it about a second after its marker.
 const CATALOG_POLLS: usize = 3;
 
-/// The folder of a cluster in a store. Nothing is written to it.
+/// The folder of a cluster in a store.
 #[derive(Clone, Debug)]
 pub struct Tiers {
     store: Store,
@@ -48,8 +49,18 @@ pub struct Tiers {
     stored_starts: BTreeMap<Place, EndOffset>,
     /// The last failbacks that it or a directory knows of.
     cuts: BTreeMap<(String, i32), Cut>,
-    commits: Commits,
+    pub(super) commits: Commits,
+    /// The orphans that an import takes instead of the topics.
+    pub(super) orphans: Option<OrphanRun>,
     pub(super) has_catalog: bool,
+}
+
+/// Stands for a manifest that is lost, or that orphans never had.
+fn manifest_without_objects(topic: &str) -> Arc<tier::Manifest> {
+    let mut manifest = tier::Manifest::default();
+    topic.clone_into(&mut manifest.description.topic);
+    manifest.description.settings.push((cluster::config::TIERING_KEY.to_owned(), "true".to_owned()));
+    Arc::new(manifest)
 }
 
 impl Tiers {
@@ -68,6 +79,7 @@ impl Tiers {
             stored_starts: BTreeMap::new(),
             cuts: BTreeMap::new(),
             commits: Commits::default(),
+            orphans: None,
             has_catalog: false,
         }
     }
@@ -164,8 +176,13 @@ impl Tiers {
     /// If the store fails, or lacks a topic that is named.
     pub async fn read(&self, selection: &Selection, progress: &dyn Fn(Progress)) -> Outcome<TierReport> {
         progress(Progress::Stage("verifying", None));
-        let (expected, mut places) = (self.cataloged(selection).await?, self.places().await?);
-        places.extend(self.unlisted(expected.iter().flat_map(|all| all.keys().copied()), &places).await?);
+        if let Some(run) = &self.orphans {
+            let mut report = self.scan(run.place, manifest_without_objects(&run.topic), progress).await?;
+            // They become a topic with one partition.
+            report.partitions.iter_mut().for_each(|partition| partition.index = 0);
+            return Ok(report);
+        }
+        let (expected, places) = (self.cataloged(selection).await?, self.places().await?);
         let read = async |place: Place| {
             let is_expected = expected.as_ref().is_none_or(|expected| expected.contains_key(&place));
             let mut report = self.settled((place, is_expected), selection, progress).await?;
@@ -181,13 +198,6 @@ impl Tiers {
         };
         let lost = self.lost(expected.clone().unwrap_or_default(), &places, selection).await?;
         let mut found = each(places.iter().copied(), &read).await?;
-        let counts = found.iter().flat_map(|(tier, one)| {
-            one.partitions.iter().map(|it| (*tier, it.manifest.description.partitions.cast_signed()))
-        });
-        let siblings = BTreeSet::from_iter(counts).into_iter().flat_map(|(tier, count)| {
-            (0..count).map(move |index| Place { tier, partition: PartitionIndex(index) })
-        });
-        found.extend(each(self.unlisted(siblings, &places).await?, &read).await?);
         self.add_uncommitted(&mut found, selection, progress).await?;
         let uncataloged = found.iter().flat_map(|(_, one)| one.uncataloged.clone()).collect();
         let mut report = TierReport { damage: lost, uncataloged, ..TierReport::default() };
@@ -282,7 +292,7 @@ impl Tiers {
         Ok(expected.into_iter().map(text).collect())
     }
 
-    async fn places(&self) -> Outcome<BTreeSet<Place>> {
+    pub(super) async fn places(&self) -> Outcome<BTreeSet<Place>> {
         let cluster = self.store.folder(&self.cluster)?;
         let tiers = cluster.folders().await?.into_iter();
         let tiers = tiers.filter_map(|name| Some((parse_tier_folder(&name)?, name)));
@@ -298,18 +308,6 @@ impl Tiers {
         Ok(places.await?.into_iter().flatten().collect())
     }
 
-    /// Those of some partitions that have a manifest, although their folders are not `listed`.
-    async fn unlisted(
-        &self,
-        candidates: impl Iterator<Item = Place>,
-        listed: &BTreeSet<Place>,
-    ) -> Outcome<Vec<Place>> {
-        let absent: BTreeSet<_> = candidates.filter(|place| !listed.contains(place)).collect();
-        let found =
-            each(absent, async |place| Ok(self.objects(place).pointed_manifest().await?.map(|_| place)));
-        Ok(found.await?.into_iter().flatten().collect())
-    }
-
     /// Whether a tier is of a deleted topic, and the directories have its successor. The URL of that tier selects it anyway.
     fn is_replaced(&self, tier: TierId, topic: &str) -> bool {
         self.only.is_none() && self.deleted.contains(&tier) && self.live.contains(topic)
@@ -319,8 +317,9 @@ impl Tiers {
         format!("{self}/{}", tier::tier_folder(tier))
     }
 
-    const fn objects(&self, place: Place) -> Objects<'_> {
-        Objects { store: &self.store, cluster: &self.cluster, place, clock: self.clock }
+    pub(super) fn objects(&self, place: Place) -> Objects<'_> {
+        let only = self.orphans.as_ref().map(|run| &run.names[..]);
+        Objects { store: &self.store, cluster: &self.cluster, place, clock: self.clock, only }
     }
 
     async fn ask(&self, place: Place, task: Task) -> Outcome<Result<Answer, Failure>> {
@@ -351,9 +350,7 @@ impl Tiers {
                             self.url(place.tier)
                         ));
                     } else if selection.has_topic(topic) {
-                        let lost_pointer = self.objects(place).lost_pointer(&manifest, is_expected).await?;
                         report = self.scan(place, manifest.clone(), progress).await?;
-                        report.damage.extend(lost_pointer);
                     }
                     report.uncataloged.extend(self.commits.lacking(place, &manifest));
                     report.topic = Some(manifest.description.topic.clone());
@@ -394,10 +391,8 @@ impl Tiers {
         report: &mut TierReport,
         progress: &dyn Fn(Progress),
     ) -> Outcome {
-        let mut lost = tier::Manifest::default();
-        topic.clone_into(&mut lost.description.topic);
-        lost.description.settings.push((cluster::config::TIERING_KEY.to_owned(), "true".to_owned()));
-        let TierReport { partitions, damage, .. } = self.scan(place, Arc::new(lost), progress).await?;
+        let TierReport { partitions, damage, .. } =
+            self.scan(place, manifest_without_objects(topic), progress).await?;
         let loss = |one: &TieredPartition| {
             let (index, Partition { start, end, .. }) = (one.index, &one.content);
             format!(

@@ -1,7 +1,10 @@
 //! `ottla backup …` and `ottla storage import`.
 
+mod gc;
 mod place;
 pub(crate) mod tiers;
+
+pub(crate) use gc::Gc;
 
 use crate::clock::now;
 use crate::connect::{Connect, Done, Failure, block_on};
@@ -138,6 +141,9 @@ pub(crate) struct Import {
     /// Take the settings, the number of partitions and the log start offsets from the tiered topic in this cluster.
     #[arg(long, requires = "new_name")]
     like_original: bool,
+    /// Import orphaned objects instead of the topic, beginning with this one. `ottla storage gc` prints the whole command.
+    #[arg(long, value_name = "OBJECT", requires = "new_name", conflicts_with_all = ["like_original", "skip_unverified"])]
+    orphans: Option<String>,
     #[command(flatten)]
     decisions: Decisions,
     #[command(flatten)]
@@ -318,15 +324,19 @@ impl Import {
         if self.like_original && urls.is_empty() {
             return Err(Failure::usage("--like-original needs the URL of the topic's tier"));
         }
+        if self.orphans.is_some() && (urls.is_empty() || !paths.is_empty()) {
+            return Err(Failure::usage("--orphans needs the URL of a tier, and no directory"));
+        }
         let describe =
             async { Ok(backup::describe_originals(self.target.connect.settings()?, &how.selection).await?) };
         let import = backup::Import {
             originals: self.like_original.then(|| block_on(describe)).transpose()?,
-            unverified: match (self.include_unverified, self.skip_unverified) {
+            unverified: match (self.include_unverified || self.orphans.is_some(), self.skip_unverified) {
                 (true, _) => Unverified::Include,
                 (false, true) => Unverified::Skip,
                 (false, false) => Unverified::Refuse,
             },
+            orphans: self.orphans,
             paths,
             decisions: self.decisions.for_import()?,
             renames: how.new_name.is_some(),

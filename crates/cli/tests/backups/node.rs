@@ -31,7 +31,7 @@ pub(crate) struct Site(
 
 /// A node, or a cluster of `ottla dev`. It ends with the test.
 pub(crate) struct Node<'a> {
-    site: &'a Site,
+    pub(crate) site: &'a Site,
     process: NodeProcess,
     pub(crate) address: String,
     registry: String,

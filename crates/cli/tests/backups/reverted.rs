@@ -1,4 +1,4 @@
-//! The folder of a partition is reverted together with its pointer, so only the catalog shows the loss.
+//! The folder of a partition is reverted, so only the catalog shows the loss.
 
 use super::salvage::await_catalog;
 use super::tiers::{FAST, described, only_partition};

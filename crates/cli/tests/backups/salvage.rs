@@ -321,27 +321,6 @@ fn a_later_leader_epoch_replaces_the_objects_of_a_discarded_branch() {
 }
 
 #[test]
-fn a_first_manifest_needs_a_pointer_only_once_it_is_in_the_catalog() {
-    let site = Site::new();
-    let node = site.start_with("data", &[FAST]);
-    node.ok("topic create t -p 1 -c remote.storage.enable=true");
-    node.write("t", 0..1, "first");
-    eventually(|| described(&node), |tier| tier["end_offset"] == 1);
-    await_catalog(&site);
-    let partition = only_partition(&site);
-    let catalog = partition.parent().unwrap().with_file_name("catalog");
-    let with_topic = std::fs::read(&catalog).unwrap();
-    node.ok("topic delete t");
-    eventually(|| std::fs::read(&catalog).unwrap(), |now| *now != with_topic);
-    node.stop();
-    std::fs::remove_file(partition.join("latest")).unwrap();
-    let verify = format!("storage verify file://{}", site.path("data/tier").display());
-    site.says(&verify, 0, "checked");
-    std::fs::write(catalog, with_topic).unwrap();
-    site.says(&verify, 4, "latest is missing");
-}
-
-#[test]
 fn a_data_directory_keeps_the_records_of_a_disabled_tier_deleted() {
     let site = Site::new();
     let (old, new) = (start(&site, "-c file.delete.delay.ms=3600000"), site.start("new"));

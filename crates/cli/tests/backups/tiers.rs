@@ -99,8 +99,8 @@ fn a_bucket_serves_old_records_and_survives_its_cluster() {
     new.continues("t", &records);
 }
 
-/// Lists no objects, and with `hides_folders` not the folder of partition 1. The objects with these names are missing.
-fn list_nothing(minio: &Minio, hides_folders: bool, missing: &'static [&str]) {
+/// Lists no objects, and with `hides_folders` not the folder of partition 1.
+fn list_nothing(minio: &Minio, hides_folders: bool) {
     minio.misbehave(move |head, forward| {
         let line = head.lines().next().unwrap_or_default();
         let is_list = line.contains("list-type");
@@ -109,8 +109,6 @@ fn list_nothing(minio: &Minio, hides_folders: bool, missing: &'static [&str]) {
         } else if is_list && hides_folders {
             // A name of the same length keeps the Content-Length right.
             String::from_utf8_lossy(&forward()).replace("/1/</Prefix>", "/x/</Prefix>").into_bytes()
-        } else if missing.iter().any(|name| line.contains(&format!("/{name} "))) {
-            response("404 Not Found")
         } else {
             forward()
         }
@@ -133,19 +131,27 @@ fn a_partition_that_listings_omit_is_not_skipped() {
     };
     eventually(ends, |ends| ends.iter().sum::<i64>() == 40 && !ends.contains(&0));
 
-    list_nothing(&minio, false, &["latest"]);
+    list_nothing(&minio, false);
     let is_named =
         |said: &str| ["/0", "/1"].iter().all(|it| said.contains(&format!("{it} is listed as empty")));
     eventually(|| site.run(&verify), |(code, said)| *code == 4 && is_named(said));
     let new = site.start("new");
     new.says(&format!("storage import {URL}"), 1, "is listed as empty");
 
-    for (name, missing) in [("u", &[][..]), ("v", &["catalog"])] {
-        list_nothing(&minio, true, missing);
-        site.says(&verify, if missing.is_empty() { 0 } else { 4 }, "2 partitions checked");
-        new.ok(&format!("storage import {URL} --topic t --as {name}"));
-        assert_eq!(new.records(name), node.records("t"));
-    }
+    list_nothing(&minio, true);
+    site.says(&verify, 4, "/1 is missing");
+    new.says(&format!("storage import {URL}"), 1, "/1 is missing");
+}
+
+/// The tier end of the only partition, according to the catalog.
+fn cataloged_end(site: &Site) -> Option<i64> {
+    use tier::{Answer, Place, Request, Response, Task};
+    let content = std::fs::read(only_partition(site).parent()?.with_file_name("catalog")).ok()?;
+    let read = Request { cluster: "".into(), place: Place::NONE, task: Task::ReadCatalog };
+    let Ok(Answer::Catalog(catalog)) = read.finish(Ok(Response::Content(Some(content.into())))) else {
+        return None;
+    };
+    Some(catalog.commits?.first()?.1.end.0)
 }
 
 #[test]
@@ -158,6 +164,7 @@ fn the_loss_of_the_last_commit_is_damage() {
     let earlier = site.files("data/tier");
     node.write("t", 3..5, "x");
     eventually(|| described(&node), |tier| tier["end_offset"] == 5);
+    eventually(|| cataloged_end(&site), |end| *end == Some(5));
     node.stop();
     for file in site.files("data/tier").into_keys().filter(|file| !earlier.contains_key(file)) {
         std::fs::remove_file(file).unwrap();
@@ -169,17 +176,6 @@ fn the_loss_of_the_last_commit_is_damage() {
     new.says(&format!("storage import {url}"), 1, loss);
     new.says(&format!("storage import {url} --accept-gaps"), 0, loss);
     assert_eq!(new.records("t").len(), 3);
-
-    let pointer = earlier.into_keys().find(|file| file.ends_with("latest")).unwrap();
-    let is_doubted = |state: &str| {
-        let doubt = format!("latest is {state}, so later commits from offset 3 on may be lost");
-        site.says(&format!("storage verify {url}"), 4, &doubt);
-        new.says(&format!("storage import {url} --topic t --as u"), 1, &doubt);
-    };
-    site.edit(&pointer.display().to_string(), |bytes| bytes[20] ^= 1);
-    is_doubted("corrupt");
-    std::fs::remove_file(pointer).unwrap();
-    is_doubted("missing");
 }
 
 #[test]

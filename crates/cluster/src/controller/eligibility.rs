@@ -28,7 +28,6 @@ pub(super) fn reconcile(before: &Image, soft: &VolatileState, records: &mut Vec<
         let topic = image.topic_by_id(id)?;
         let state = topic.partition(index)?;
         let settings = Settings::new(&image, soft).topic(topic);
-        let of_tier = super::tiers::of_unclean_election(&image, id, index).filter(|_| state.leader.is_none());
         let state = match state.leader {
             Some(leader) => state.without_stale_eligible(settings.min_isr_on(leader, state)),
             None => state
@@ -36,9 +35,9 @@ pub(super) fn reconcile(before: &Image, soft: &VolatileState, records: &mut Vec<
                 .elect_unclean(|id| image.serves(id))
                 .filter(|_| settings.allows_unclean_election(state)),
         }?;
-        Some(of_tier.into_iter().chain([Record::Partition { topic: id, index, state }]))
+        Some(Record::Partition { topic: id, index, state })
     });
-    records.extend(changes.flatten());
+    records.extend(changes);
 }
 
 /// The degraded partitions whose state, settings or brokers the records change.

@@ -177,11 +177,7 @@ fn elect_one(image: &Image, election: Election, topic: &str, index: PartitionInd
         Election::Unclean => state.before_unclean_election().elect_unclean(alive),
     };
     match (next, election) {
-        (Some(state), _) => {
-            let of_tier = super::tiers::of_unclean_election(image, topic.id, index)
-                .filter(|_| election == Election::Unclean);
-            Ok(of_tier.into_iter().chain([Record::Partition { topic: topic.id, index, state }]).collect())
-        }
+        (Some(state), _) => Ok(alloc::vec![Record::Partition { topic: topic.id, index, state }]),
         (None, Election::Preferred) => refuse(
             ErrorCode::PreferredLeaderNotAvailable,
             "the preferred replica is not in sync, or not there",

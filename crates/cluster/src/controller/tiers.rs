@@ -1,4 +1,4 @@
-//! The life cycle of tiers, and the commits of their leaders (ADR 0045, ADR 0046).
+//! The life cycle of tiers, and the commits of their leaders.
 
 use super::{Outcome, Refusal, VolatileState, lifecycle, suspension};
 use crate::config::{
@@ -9,7 +9,7 @@ use crate::config::{
 use crate::image::{Delta, Image, SCHEMAS_TOPIC, Topic, is_internal};
 use crate::partition::PartitionState;
 use crate::record::Record;
-use crate::tier::{Handover, Phase, Tier, TierAction, TierChange, TierId, TierPoint, TierRecord};
+use crate::tier::{Phase, Tier, TierAction, TierChange, TierId, TierPoint, TierRecord};
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -138,13 +138,6 @@ pub(super) fn of_restored(image: &Image, deleted: TopicId, id: TopicId) -> Outco
     tiers.map(|tier| Ok(Record::Tier(TierRecord::Tier(hand_over(tier)?)))).collect()
 }
 
-/// Tells the next writer that uncommitted objects may have records which the log has lost.
-pub(super) fn of_unclean_election(image: &Image, topic: TopicId, index: PartitionIndex) -> Option<Record> {
-    let tier = image.tiers.active(topic)?.id;
-    let point = TierPoint { claim: TierPoint::UNCLEAN_CLAIM, ..*image.tiers.point(tier, index)? };
-    Some(Record::Tier(TierRecord::Point((tier, index), point)))
-}
-
 /// Lowers the ends of a partition's tiers to the cut of a failback, which nothing else does. The leader then truncates the manifest
 /// before it serves.
 pub(super) fn cut(image: &Image, topic: &Topic, cut: &Cut) -> Outcome<Vec<Record>> {
@@ -255,13 +248,7 @@ fn of_leader(
         }
         (TierAction::Trim(start), None) => TierPoint::at(start),
         (TierAction::Trim(start), Some(old)) if !old.is_unverified => old.trimmed(start),
-        (TierAction::TrimUnchecked { start, writer_end }, Some(old)) if !old.is_unverified => {
-            let removes_evidence = start > old.end && old.writer_epoch() != Some(epoch) && !planted!(T37);
-            if removes_evidence { old.with_writer_end(writer_end) } else { old }.trimmed(start)
-        }
-        (TierAction::Claim { token, above } | TierAction::ClaimAfter { token, above, .. }, Some(old))
-            if old.claim != token =>
-        {
+        (TierAction::Claim { token, above }, Some(old)) if old.claim != token => {
             TierPoint { term: old.term.max(above).saturating_add(1), claim: token, ..old }
         }
         (TierAction::Commit { next, .. }, Some(old))
@@ -282,19 +269,7 @@ fn of_leader(
     let record = (old != Some(point)).then_some(Record::Tier(TierRecord::Point((tier.id, index), point)));
     let is_adopted = old.is_some_and(|old| old.is_unverified) && !point.is_unverified;
     let raised = epoch_above(topic, (index, state), point.last_epoch).filter(|_| is_adopted);
-    let handover = old.and_then(|old| handover(action, &old, &point));
-    let handover = handover.map(|it| Record::Tier(TierRecord::Handover((tier.id, index), it)));
-    Some(record.into_iter().chain(handover).chain(raised).collect())
-}
-
-/// Keeps the token that a proposal replaces, since its successor may never commit.
-fn handover(action: TierAction, old: &TierPoint, new: &TierPoint) -> Option<Handover> {
-    let (TierAction::TrimUnchecked { writer_end, .. } | TierAction::ClaimAfter { writer_end, .. }) = action
-    else {
-        return None;
-    };
-    let is_replaced = old.writer_epoch().is_some() && new.claim != old.claim;
-    is_replaced.then_some(Handover { term: old.term, token: old.claim, end: writer_end })
+    Some(record.into_iter().chain(raised).collect())
 }
 
 /// After a second recovery, the adopted records can have a later leader epoch than the metadata.

@@ -42,22 +42,6 @@ pub enum TierAction {
     Purge(Timestamp),
     /// The tier has no objects any more.
     Purged,
-    /// [`Self::Trim`] by a leader that has no term yet. Needs `ottla.version` 13.
-    TrimUnchecked {
-        /// The new log start offset.
-        start: EndOffset,
-        /// See [`TierPoint::with_writer_end`].
-        writer_end: EndOffset,
-    },
-    /// [`Self::Claim`] that leaves a [`super::Handover`]. Needs `ottla.version` 14.
-    ClaimAfter {
-        /// By this it recognizes the term.
-        token: u64,
-        /// The highest term that it has found in the store.
-        above: u64,
-        /// The end for the token that it replaces.
-        writer_end: EndOffset,
-    },
 }
 
 impl TierAction {
@@ -72,8 +56,6 @@ impl TierAction {
             Self::Schedule(_) => 4,
             Self::Purge(_) => 5,
             Self::Purged => 6,
-            Self::TrimUnchecked { .. } => 7,
-            Self::ClaimAfter { .. } => 8,
         }
     }
 }
@@ -86,9 +68,7 @@ impl Field for TierAction {
         match *self {
             Self::Marker | Self::Purged => {}
             Self::Trim(start) => start.put(w),
-            Self::TrimUnchecked { start, writer_end } => (start, writer_end).put(w),
             Self::Claim { token, above } => (token, above).put(w),
-            Self::ClaimAfter { token, above, writer_end } => (token, (above, writer_end)).put(w),
             Self::Commit { previous, next } => (previous, next).put(w),
             Self::Schedule(at) | Self::Purge(at) => at.put(w),
         }
@@ -103,10 +83,9 @@ impl Field for TierAction {
             4 => Self::Schedule(Field::get(r)?),
             5 => Self::Purge(Field::get(r)?),
             6 => Self::Purged,
-            7 => Self::TrimUnchecked { start: Field::get(r)?, writer_end: Field::get(r)? },
-            8 => {
-                Self::ClaimAfter { token: Field::get(r)?, above: Field::get(r)?, writer_end: Field::get(r)? }
-            }
+            // Release 0.2.0 sends these forms, with an offset that is ignored.
+            7 => Self::Trim(<(_, EndOffset)>::get(r)?.0),
+            8 => Self::Claim { token: Field::get(r)?, above: <(_, EndOffset)>::get(r)?.0 },
             _ => return None,
         })
     }

@@ -1,7 +1,6 @@
-//! The metadata of tiered storage: a tier for each tiered topic, and a point of fixed size for each of its partitions (ADR 0046).
+//! The metadata of tiered storage: a tier for each tiered topic, and a point of fixed size for each of its partitions.
 
 mod change;
-mod claim;
 mod coverage;
 mod fields;
 mod usage;
@@ -15,13 +14,6 @@ use crate::fields;
 use alloc::vec::Vec;
 use base::{EndOffset, LeaderEpoch, PartitionIndex, Span, Timestamp, TopicId, Uuid};
 use rpds::{RedBlackTreeMapSync as Map, RedBlackTreeSetSync as Set};
-
-/// The one from which a manifest records the earlier writers of its partition.
-pub const PREDECESSORS_LEVEL: i16 = 14;
-/// The one from which the catalog records the committed manifests.
-pub const CATALOG_COMMITS_LEVEL: i16 = 15;
-/// The one from which a manifest lists the garbage that is not deleted yet.
-pub const GARBAGE_LIST_LEVEL: i16 = 16;
 
 /// Names a tier's prefix in the store. A restore of its topic keeps it, and enabling tiering again does not.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -72,17 +64,6 @@ pub struct TierPoint {
     pub is_unverified: bool,
 }
 
-/// A writer whose token has been replaced since the last commit. The next manifest takes it over (ADR 0055).
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Handover {
-    /// Its term.
-    pub term: u64,
-    /// Its token.
-    pub token: u64,
-    /// Where its leader epoch ends in the log of its successor.
-    pub end: EndOffset,
-}
-
 /// The life cycle of a tier.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
@@ -122,8 +103,8 @@ pub enum TierRecord {
     Point((TierId, PartitionIndex), TierPoint),
     /// A tier and its points are gone.
     Remove(TierId),
-    /// A partition has a new handover, until its point gets another manifest. Needs `ottla.version` 14.
-    Handover((TierId, PartitionIndex), Handover),
+    /// A handover record of release 0.2.0, which has no effect.
+    Obsolete,
 }
 
 /// All tiers of a cluster.
@@ -134,7 +115,6 @@ pub struct Tiers {
     by_id: Map<TierId, Tier>,
     by_topic: Set<(TopicId, TierId)>,
     points: Map<(TierId, PartitionIndex), TierPoint>,
-    handovers: Map<(TierId, PartitionIndex), Vec<Handover>>,
 }
 
 impl TierPoint {
@@ -208,12 +188,6 @@ impl Tiers {
         self.points.get(&(id, index))
     }
 
-    /// Those of a partition, the oldest first.
-    #[must_use]
-    pub fn handovers(&self, id: TierId, index: PartitionIndex) -> &[Handover] {
-        self.handovers.get(&(id, index)).map_or(&[], Vec::as_slice)
-    }
-
     /// The partitions of a tier that have a point.
     pub fn partitions(&self, id: TierId) -> impl Iterator<Item = PartitionIndex> {
         let all = (id, PartitionIndex(0))..=(id, PartitionIndex(i32::MAX));
@@ -242,21 +216,13 @@ impl Tiers {
             }
             TierRecord::Point(key, point) => {
                 let topic = self.get(key.0)?.topic;
-                if self.points.get(&key).is_some_and(|old| old.manifest != point.manifest) {
-                    self.handovers.remove_mut(&key);
-                }
                 self.points.insert_mut(key, point);
                 Some((topic, Some(key.1)))
             }
-            TierRecord::Handover(key, handover) => {
-                let topic = self.get(key.0)?.topic;
-                self.handovers.insert_mut(key, [self.handovers(key.0, key.1), &[handover]].concat());
-                Some((topic, Some(key.1)))
-            }
+            TierRecord::Obsolete => None,
             TierRecord::Remove(id) => {
                 for index in Vec::from_iter(self.partitions(id)) {
                     self.points.remove_mut(&(id, index));
-                    self.handovers.remove_mut(&(id, index));
                 }
                 self.unlist(id).map(|topic| (topic, None))
             }
@@ -273,9 +239,7 @@ impl Tiers {
     pub(crate) fn snapshot(&self) -> impl Iterator<Item = TierRecord> + '_ {
         let marker = self.has_marker.then_some(TierRecord::Marker).into_iter();
         let points = self.points.iter().map(|(key, point)| TierRecord::Point(*key, *point));
-        let handovers =
-            self.handovers.iter().flat_map(|(key, all)| all.iter().map(|it| TierRecord::Handover(*key, *it)));
-        marker.chain(self.iter().copied().map(TierRecord::Tier)).chain(points).chain(handovers)
+        marker.chain(self.iter().copied().map(TierRecord::Tier)).chain(points)
     }
 }
 
@@ -295,7 +259,6 @@ fields!(TierPoint {
     claim,
     is_unverified
 });
-fields!(Handover { term, token, end });
 
 impl Field for Phase {
     fn put(&self, w: &mut Writer) {
@@ -320,6 +283,9 @@ impl Field for Phase {
     }
 }
 
+/// The content of [`TierRecord::Obsolete`] after its partition.
+type Handover = (u64, (u64, u64));
+
 impl Field for TierRecord {
     fn put(&self, w: &mut Writer) {
         match *self {
@@ -327,7 +293,7 @@ impl Field for TierRecord {
             Self::Tier(tier) => (1_u32, tier).put(w),
             Self::Point(key, point) => (2_u32, (key, point)).put(w),
             Self::Remove(id) => (3_u32, id).put(w),
-            Self::Handover(key, handover) => (4_u32, (key, handover)).put(w),
+            Self::Obsolete => (4_u32, ((TierId(Uuid::ZERO), 0_u32), Handover::default())).put(w),
         }
     }
 
@@ -337,7 +303,7 @@ impl Field for TierRecord {
             1 => Self::Tier(Field::get(r)?),
             2 => Self::Point(Field::get(r)?, Field::get(r)?),
             3 => Self::Remove(Field::get(r)?),
-            4 => Self::Handover(Field::get(r)?, Field::get(r)?),
+            4 => <((TierId, u32), Handover)>::get(r).map(|_| Self::Obsolete)?,
             _ => return None,
         })
     }

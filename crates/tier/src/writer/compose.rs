@@ -6,13 +6,11 @@ use crate::fingerprint::Fingerprint;
 use crate::garbage_list::GarbageList;
 use crate::manifest::{Entry, Manifest, Tail, after};
 use crate::names::Place;
-use crate::pointer::Pointer;
-use crate::predecessors::Predecessors;
 use crate::request::Task;
 use crate::situation::Situation;
 use base::EndOffset;
 use cluster::tier::{ManifestName, ObjectName};
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 pub(super) struct Change {
@@ -25,15 +23,16 @@ pub(super) struct Change {
     pub(super) replacements: Vec<Entry>,
     pub(super) tail: Tail,
     pub(super) cleaned_to: EndOffset,
-    pub(super) predecessors: Predecessors,
-    /// The writer's, with the uploads of this round. `None` below its feature level.
-    pub(super) list: Option<GarbageList>,
+    /// The garbage of earlier commits that is not deleted yet.
+    pub(super) list: GarbageList,
+    /// All uploads since the last commit, including those that have failed.
+    pub(super) uploads: BTreeSet<ObjectName>,
 }
 
 #[derive(Debug)]
 pub(super) struct Composed {
     pub(super) manifest: Arc<Manifest>,
-    /// The new pages, the manifest and its pointer: the write of each, and the read that checks it.
+    /// The new pages and the manifest: the write of each, and the read that checks it.
     pub(super) writes: VecDeque<[Task; 2]>,
     /// What it no longer reaches.
     pub(super) garbage: Garbage,
@@ -45,18 +44,16 @@ pub(super) fn all_entries(manifest: &Manifest, pages: &Pages) -> Vec<Entry> {
     paged.chain(&manifest.entries).copied().collect()
 }
 
-/// `pages` has all pages if there are replacements, and otherwise the one into which the log start has moved. A sweep has to
-/// find the objects of any other that it lacks.
+/// `pages` has all pages if there are replacements, and otherwise the one into which the log start has moved. The objects of a
+/// dropped page that it lacks become orphans.
 pub(super) fn compose(
     (place, old, pages): (Place, &Manifest, &Pages),
     change: Change,
     situation: &Situation<'_>,
     next_name: &mut dyn FnMut() -> ObjectName,
 ) -> Composed {
-    let Change { start, lost_page, appended, replacements, tail, predecessors, mut list, .. } = change;
+    let Change { start, lost_page, appended, replacements, tail, mut list, mut uploads, .. } = change;
     let (mut full, mut entries, mut dead) = (old.pages.clone(), old.entries.clone(), Vec::new());
-    let uploads: Vec<_> = appended.iter().chain(&replacements).map(|entry| entry.name).collect();
-    let mut has_unlisted = false;
     if !replacements.is_empty() {
         let is_replaced = |entry: &Entry| {
             after(&replacements, entry.first).first().is_some_and(|new| new.first < entry.end)
@@ -68,7 +65,6 @@ pub(super) fn compose(
     }
     for page in full.iter_mut().take_while(|page| page.first < start && old.start < start) {
         let listed = pages.get(&page.name).map_or(&[][..], |entries| after(entries, old.start));
-        has_unlisted |= listed.is_empty();
         for entry in listed.iter().take_while(|entry| entry.end <= start) {
             page.bytes -= entry.bytes;
             dead.push(*entry);
@@ -77,6 +73,8 @@ pub(super) fn compose(
     full.retain(|page| page.end > start);
     entries.extend(appended);
     dead.extend(entries.extract_if(.., |entry| entry.end <= start));
+    entries.iter().for_each(|entry| _ = uploads.remove(&entry.name));
+    let dropped: BTreeSet<_> = dead.iter().map(|entry| entry.name).chain(uploads).collect();
 
     let (mut writes, size) = (VecDeque::new(), situation.settings.sizes.page_entries);
     let paged: Vec<_> = entries.drain(..entries.len().saturating_sub(1) / size * size).collect();
@@ -95,14 +93,13 @@ pub(super) fn compose(
     }
     let unused = old.pages.iter().filter(|page| full.iter().all(|kept| kept.name != page.name));
     let objects =
-        dead.iter().map(|entry| place.data(entry.name)).chain(unused.map(|page| place.page(page.name)));
+        dropped.iter().map(|name| place.data(*name)).chain(unused.map(|page| place.page(page.name)));
     let garbage = Garbage {
         manifests: old.name.map(|name| place.manifest(name)).into_iter().collect(),
         objects: objects.collect(),
-        has_unlisted,
     };
 
-    list.iter_mut().for_each(|list| list.commit(&uploads, dead.iter().map(|entry| entry.name)));
+    list.add(dropped);
 
     let name = ManifestName { name: next_name(), generation: change.generation };
     let manifest = Arc::new(Manifest {
@@ -114,13 +111,10 @@ pub(super) fn compose(
         pages: full,
         entries,
         tail: from(tail, start),
-        predecessors: situation.records_predecessors.then(|| predecessors.clone()),
-        garbage: list.clone(),
+        predecessors: Some(Default::default()),
+        garbage: Some(list),
     });
     writes.push_back([Task::WriteManifest(name, manifest.clone()), Task::ReadManifest(name)]);
-    let writers = Some(manifest.with_own_writers(predecessors));
-    let pointer = Pointer { manifest: name, end: manifest.tail.end, uploads, writers, garbage: list };
-    writes.push_back([Task::WritePointer(pointer), Task::CheckPointer(name)]);
     Composed { manifest, writes, garbage }
 }
 

@@ -63,10 +63,8 @@ impl Writer {
             ..*point
         };
         let facts = &Facts { leads_in: None, ..situation.facts.clone() };
-        let writers = self.manifest.with_own_writers(self.orphans.predecessors.clone());
-        lost.rebuilder.step((&point, &writers), &Situation { facts, ..*situation }, out);
+        lost.rebuilder.step((&point, &self.collector.list), &Situation { facts, ..*situation }, out);
         if let Some(rebuilt) = &lost.rebuilder.result {
-            self.orphans.adopt(&rebuilt.entries, &mut self.collector);
             self.pages.entry(page.name).or_insert_with(|| Arc::new(rebuilt.entries.clone()));
             self.collector.wants_commit = true;
         }

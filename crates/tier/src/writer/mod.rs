@@ -3,12 +3,7 @@
 mod compose;
 mod cut;
 mod footers;
-mod lost_commits;
 mod lost_page;
-mod orphan_check;
-mod orphans;
-mod pins;
-mod probe;
 mod rebuild;
 mod reupload;
 mod round;
@@ -18,24 +13,19 @@ pub(crate) use footers::{footer_range, wider};
 pub use rebuild::Rebuild;
 
 use crate::action::{Action, Asker, Outbox};
-use crate::author::Author;
 use crate::cleaner::Cleaner;
 use crate::collector::Collector;
 use crate::failure::Failure;
-use crate::garbage_list::{LISTED_SEQUENCE, data_sequence};
 use crate::line::Line;
-use crate::lineage::LINKED_SEQUENCE;
 use crate::manifest::{Entry, Manifest, after};
 use crate::names::Place;
-use crate::pointer::Pointer;
+use crate::orphans::Orphans;
 use crate::request::{Answer, Task};
 use crate::scrubber::Scrubber;
 use crate::situation::{Facts, Situation};
 use base::{EndOffset, Instant, LeaderEpoch, Rng, planted};
 use cluster::tier::{ManifestName, ObjectName, TierAction, TierPoint};
 use lost_page::LostPage;
-use orphans::Orphans;
-use probe::Listing;
 use rebuild::Rebuilder;
 use reupload::Reuploads;
 use round::Round;
@@ -43,6 +33,9 @@ use seglog::{Limits, may_delete};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use takeover::Takeover;
+
+/// The billions of a sequence number are the version of the name. Readers find the earlier versions in `fingerprint` and `lineage`.
+const FIRST_SEQUENCE: u64 = 4_000_000_000;
 
 /// The pages that are in memory.
 type Pages = BTreeMap<ObjectName, Arc<Vec<Entry>>>;
@@ -54,7 +47,6 @@ pub(crate) struct Writer {
     rng: Rng,
     line: Line,
     takeover: Takeover,
-    listing: Listing,
     /// The store may have commits that the metadata lack.
     may_be_stale: bool,
     rebuilder: Option<Box<Rebuilder>>,
@@ -63,17 +55,13 @@ pub(crate) struct Writer {
     /// Identifies this writer's claim.
     token: u64,
     highest_term: u64,
-    /// The pointer, while the committed manifest that it names is taken over.
-    own_pointer: Option<Box<Pointer>>,
     term: Option<u64>,
-    /// Its names have higher sequence numbers.
-    first_sequence: u64,
     /// The committed manifest, or the one that is being adopted.
     manifest: Arc<Manifest>,
     /// The name that the metadata have for it.
     committed: Option<ManifestName>,
-    /// When this writer has made its last commit.
-    committed_at: Option<Instant>,
+    /// Its uploads since then. The next commit drops those that it does not take.
+    uploads: BTreeSet<ObjectName>,
     is_published: bool,
     pages: Pages,
     pager: Line,
@@ -104,18 +92,16 @@ impl Writer {
             rng: Rng::new(seed),
             line: Line::default(),
             takeover: Takeover::Begun,
-            listing: if planted!(T38) { Listing::Confirmed } else { Listing::Empty },
             may_be_stale: false,
             rebuilder: None,
             is_rebuilt: false,
-            token: TierPoint::token(epoch, seed),
+            // Release 0.2.0 reads the leader epoch from an odd token.
+            token: u64::from(epoch.0.cast_unsigned()) << 32 | seed >> 32 | 1,
             highest_term: 0,
-            own_pointer: None,
             term: None,
-            first_sequence: LINKED_SEQUENCE,
             manifest: Arc::default(),
             committed: None,
-            committed_at: None,
+            uploads: BTreeSet::new(),
             is_published: false,
             pages: Pages::new(),
             pager: Line::default(),
@@ -127,7 +113,7 @@ impl Writer {
             described_at: Instant::ZERO,
             waiting_since: None,
             collector: Collector::default(),
-            orphans: Orphans::new(place),
+            orphans: Orphans::default(),
             cleaner: Cleaner::default(),
             reuploads: Reuploads::default(),
             scrubber: Scrubber::default(),
@@ -148,6 +134,7 @@ impl Writer {
             &self.cleaner.line,
             &self.scrubber.line,
             &suspects.line,
+            &self.orphans.line,
         ]
         .map(|line| &line.failure);
         // After the loss of a store, the data objects tell more than the manifest.
@@ -162,7 +149,6 @@ impl Writer {
             suspects.refused().map(|(_, failure)| failure),
             manifest,
             self.any_rebuilder().and_then(|rebuilder| rebuilder.line.failure.as_ref()),
-            self.orphans.failure.as_ref(),
             self.collector.unreadable.as_ref(),
             self.collector.unlisted.as_ref(),
             self.reuploads.failure.as_ref(),
@@ -200,13 +186,9 @@ impl Writer {
             }
             return;
         };
-        if situation.lists_garbage {
-            self.first_sequence = LISTED_SEQUENCE;
-        }
         self.note_commit(point, situation, out);
         if self.term.is_none() && point.claim == self.token {
             self.term = Some(point.term);
-            self.collector.own.author = Some(Author::new(point.term, self.token));
         }
         self.is_obsolete |= self.term.is_some() && point.claim != self.token;
         self.is_obsolete |= self.takeover == Takeover::Complete && point.manifest != self.committed;
@@ -217,17 +199,13 @@ impl Writer {
         if self.is_obsolete || self.is_overtaken(point) {
             return;
         }
-        if serves && !point.is_unverified {
-            self.orphans.note_takeover(point, situation.facts);
-        }
         let start = self.next_start(point, situation);
         if serves && start > point.start {
-            out.push(Action::Propose(self.trim(start, point, situation.facts)));
+            out.push(Action::Propose(TierAction::Trim(start)));
         }
         if !self.take_over(point, situation, out) {
             return;
         }
-        self.orphans.note_writers((point, &self.manifest), situation, self.token);
         if self.is_rebuilt {
             return self.drive_round(point, situation, out);
         }
@@ -236,23 +214,18 @@ impl Writer {
                 out.push(Action::Publish(self.manifest.clone()));
             }
             self.collector.step((self.place, &self.manifest), situation, out);
-            self.orphans.step(&self.manifest, &mut self.collector, situation, out);
+            // The rebuild of a page may take an orphan in place of a lost object.
+            if serves && self.lost_page.is_none() {
+                self.orphans.step((self.place, &self.manifest), &mut self.collector, situation, out);
+            }
             self.rebuild_page(point, situation, out);
             self.collector.suspects.step(self.place, situation, out);
             self.scrubber.step(point, self.collector.suspects.are_flagged(), situation, out);
         }
         if serves {
-            if self.orphans.pins.are_owed() && self.term.is_none() && point.claim != TierPoint::UNCLEAN_CLAIM
-            {
-                // If the store refuses them, the next leader has to write them, whatever is deleted by then.
-                out.push(Action::Propose(self.claim(point, TierPoint::UNCLEAN_CLAIM, situation)));
-            }
             self.maintain(situation, out);
         }
-        // The mark of a commit passes the objects that need a pin, and its manifest hides the later ones.
-        let must_wait = self.orphans.pins.next_task().is_some()
-            || (self.orphans.lost_commits.is_running() && !planted!(T56));
-        if (serves && !must_wait) || point.is_unverified {
+        if serves || point.is_unverified {
             self.drive_round(point, situation, out);
         }
     }
@@ -260,8 +233,7 @@ impl Writer {
     /// Whether the store has a term that neither the metadata nor the takeover know, as on a machine that is resumed
     /// from a snapshot of its memory. A new takeover then decides whether the partition may continue (T49).
     fn is_overtaken(&self, point: &TierPoint) -> bool {
-        let is_later = |name: ObjectName| name.term > point.term.max(self.highest_term);
-        self.collector.highest_foreign.is_some_and(is_later) && !planted!(T49)
+        self.collector.highest_seen.term > point.term.max(self.highest_term) && !planted!(T49)
     }
 
     fn request(&mut self, task: Task, out: &mut Outbox<'_>) {
@@ -286,7 +258,7 @@ impl Writer {
                     rebuilder.answered(result, now);
                 }
             }
-            Asker::Orphans => self.orphans.answered(result, &self.manifest, &mut self.collector, now),
+            Asker::Orphans => self.orphans.answered(result, now),
             Asker::Pager => {
                 self.unreadable_pages
                     .extend(result.as_ref().is_err_and(Failure::is_loss).then_some(self.reading));
@@ -296,9 +268,6 @@ impl Writer {
                 }
             }
             Asker::Writer | Asker::Keeper | Asker::Settler => {
-                if self.takeover == Takeover::Complete && self.listing != Listing::Confirmed {
-                    return self.probe_answered(result, now);
-                }
                 if self.takeover == Takeover::Complete {
                     return self.round_answered(result, now);
                 }
@@ -331,8 +300,7 @@ impl Writer {
         out: &mut Outbox<'_>,
     ) -> bool {
         let lost = self.unreadable_pages.clone();
-        let is_listed =
-            |page: &Entry| situation.lists_garbage && is_dropped(page) && !lost.contains(&page.name);
+        let is_listed = |page: &Entry| is_dropped(page) && !lost.contains(&page.name);
         self.load_pages(|page| is_needed(page) || is_listed(page), situation.now.mono, out)
     }
 
@@ -407,24 +375,14 @@ impl Writer {
     }
 
     fn next_name(&mut self) -> ObjectName {
-        self.name_at(self.next_sequence())
-    }
-
-    fn next_data_name(&mut self, is_replacement: bool) -> ObjectName {
-        self.name_at(data_sequence(self.next_sequence(), is_replacement))
-    }
-
-    fn next_sequence(&self) -> u64 {
-        // The next mark passes all objects of a reused term, so they are checked and no import takes their manifest.
-        let foreign = self.collector.highest_foreign.filter(|name| Some(name.term) == self.term);
-        foreign.map_or(0, |name| name.sequence).max(self.collector.own.sequence).max(self.first_sequence) + 1
-    }
-
-    fn name_at(&mut self, sequence: u64) -> ObjectName {
-        self.collector.own.sequence = sequence;
+        let (term, seen) = (self.term.unwrap_or_default(), self.collector.highest_seen);
+        // A machine that is resumed from a snapshot finds later objects of its own term. The next mark passes them.
+        let taken = if seen.term == term { seen.sequence } else { 0 };
+        let sequence = taken.max(self.collector.last_name.sequence).max(FIRST_SEQUENCE) + 1;
+        self.collector.last_name = ObjectName { term, sequence, random: self.rng.next_u64() };
         match planted!(T5) {
-            true => ObjectName { term: 1, sequence: sequence - self.first_sequence, random: 0 },
-            false => self.collector.own.author.unwrap_or_default().name(sequence, self.rng.next_u64()),
+            true => ObjectName { term: 1, sequence: sequence - FIRST_SEQUENCE, random: 0 },
+            false => self.collector.last_name,
         }
     }
 }

@@ -1,6 +1,6 @@
-//! Rebuilds a lost manifest from the data objects, and from the leader's log where they end (ADR 0050).
+//! Rebuilds a lost manifest from the data objects, and from the leader's log where they end.
 //!
-//! The result has to cover all committed offsets: its commit makes garbage of every other object, also of one that is
+//! The result has to cover all committed offsets: its commit makes an orphan of every other object, also of one that is
 //! put back later.
 
 use super::footers::Footers;
@@ -9,9 +9,8 @@ use crate::failure::Failure;
 use crate::fingerprint::COVERING_SEQUENCE;
 use crate::garbage_list::GarbageList;
 use crate::line::Line;
-use crate::lineage::{is_abandoned, may_follow, reused_terms};
+use crate::lineage::{may_follow, reused_terms};
 use crate::manifest::{Entry, Manifest, Tail};
-use crate::predecessors::Predecessors;
 use crate::request::{Answer, Task};
 use crate::situation::{Facts, Situation};
 use crate::unlisted::{Replay, Replayed, cover};
@@ -75,13 +74,13 @@ pub(super) struct Rebuilder {
 }
 
 impl Plan {
-    /// The objects of a commit that restored disks have lost can have the terms and leader epochs of committed ones (T46).
-    fn new(found: &BTreeMap<ObjectName, Entry>, point: &TierPoint, writers: &Predecessors) -> Self {
+    /// The objects of a commit that restored disks have lost can have the terms and leader epochs of committed ones, so
+    /// two writers of one term stop the rebuild (T46).
+    fn new(found: &BTreeMap<ObjectName, Entry>, point: &TierPoint, garbage: &GarbageList) -> Self {
         let mark = point.manifest.map(|manifest| manifest.name);
-        let current = found.values().filter(|it| !is_abandoned(it.name, point.term));
-        let (mut earlier, later): (Vec<Entry>, Vec<Entry>) = current.partition(|it| Some(it.name) < mark);
+        let current = found.values().filter(|it| !garbage.contains(it.name));
+        let (earlier, later): (Vec<Entry>, Vec<Entry>) = current.partition(|it| Some(it.name) < mark);
         let reused = reused_terms(earlier.iter().map(|entry| entry.name).filter(|_| !planted!(T46)));
-        earlier.retain(|entry| !reused.contains(&entry.name.term) || writers.know_writer_of(entry.name));
         let (mut chain, mut holes) = (Vec::new(), Vec::new());
         let mut pieces = cover(earlier.iter().copied(), point.start..point.end);
         if pieces.iter().filter_map(|(_, entry)| Some(entry.as_ref()?.bytes)).sum::<u64>() == point.bytes {
@@ -105,7 +104,7 @@ impl Plan {
         }
         let later = later.into_iter().filter(|entry| entry.end > point.end).max_by_key(|entry| entry.end);
         let is_complete = holes.is_empty() && bytes == point.bytes;
-        let is_refused = !reused.is_empty() && !is_complete;
+        let is_refused = !reused.is_empty();
         expired.retain(|_| is_complete);
         Self { start: point.start, chain, holes, is_complete, expired, later, is_refused, log: None }
     }
@@ -183,10 +182,10 @@ impl Rebuilder {
         Self { page: Some(name), footers, ..Self::new() }
     }
 
-    /// `writers` are those that the lost manifest or page is known to have had.
+    /// It takes no object of `garbage`, since those are about to be deleted.
     pub(super) fn step(
         &mut self,
-        (point, writers): (&TierPoint, &Predecessors),
+        (point, garbage): (&TierPoint, &GarbageList),
         situation: &Situation<'_>,
         out: &mut Outbox<'_>,
     ) {
@@ -204,7 +203,7 @@ impl Rebuilder {
         let task = match self.footers.next_task() {
             Some(task) => Some(task),
             None => {
-                let mut plan = self.plan.take().unwrap_or_else(|| self.plan(point, writers));
+                let mut plan = self.plan.take().unwrap_or_else(|| self.plan(point, garbage));
                 if plan.log.is_none() && situation.facts.leads_in.is_some() {
                     let end = self.plan.insert(plan).later.map_or(point.end, |later| later.end);
                     return out.start(&mut self.line, Action::Inspect(EndOffset(end.0 - 1)));
@@ -221,8 +220,8 @@ impl Rebuilder {
         }
     }
 
-    fn plan(&mut self, point: &TierPoint, writers: &Predecessors) -> Plan {
-        let (plan, name) = (Plan::new(&self.footers.found, point, writers), |entry: &Entry| entry.name);
+    fn plan(&mut self, point: &TierPoint, garbage: &GarbageList) -> Plan {
+        let (plan, name) = (Plan::new(&self.footers.found, point, garbage), |entry: &Entry| entry.name);
         if !plan.chain.iter().take(self.replayed.len()).map(name).eq(self.replayed.iter().map(name)) {
             (self.replayed, self.tail) = Default::default();
         }
@@ -357,7 +356,7 @@ mod tests {
             let plan = Plan::new(
                 &[(name, entry)].into(),
                 &TierPoint { end, bytes, manifest, ..TierPoint::at(EndOffset::ZERO) },
-                &Predecessors::default(),
+                &GarbageList::default(),
             );
             assert_eq!(plan.is_complete, is_complete);
             assert_eq!(plan.chain.first().map(|it| it.first), is_complete.then_some(EndOffset::ZERO));

@@ -1,20 +1,17 @@
 //! A round uploads data objects, checks them, writes a manifest, and proposes it until the metadata have it.
 //!
-//! No upload outlives its round, so every object below the name of a committed manifest is reached by it or garbage.
+//! No upload outlives its round, so every object below the name of a committed manifest is reached by it or never will be.
 //! A commit leads to the deletion of what it replaces, so replacements, pages and the manifest are read back first (T24).
 
 use super::compose::{Change, Composed, compose};
-use super::probe::Listing;
 use super::reupload::Lost;
 use super::{Writer, cut};
 use crate::action::{Action, Asker, Built, Outbox, UploadPlan};
 use crate::failure::Failure;
 use crate::lineage::linked;
 use crate::manifest::{Entry, Tail, after};
-use crate::names::{parse_data_path, parse_manifest_path};
 use crate::object::Object;
 use crate::request::{Answer, Task};
-use crate::retractions::Retraction;
 use crate::situation::Situation;
 use base::{EndOffset, Instant, Span, hit, planted};
 use cluster::tier::{ObjectName, TierAction, TierPoint};
@@ -23,6 +20,9 @@ use std::sync::Arc;
 
 /// The interval between commits while the disk is filling, or the store has lost objects.
 const PRESSED_INTERVAL: Span = Span::from_secs(1);
+
+/// A writer forgets older failed uploads, of which the store has few or none.
+const FAILED_UPLOADS_MAX: usize = 4_096;
 
 /// How often the topic is compared with its description.
 const DESCRIBE_EVERY: Span = Span::from_secs(5);
@@ -61,15 +61,11 @@ enum Stage {
     Probing,
     Uploading,
     FindingMarker,
-    /// It may name a commit that this machine has lost, which the next manifest must not hide (T52).
-    ReadingPointer,
-    /// A machine that was resumed in the middle of its last commit has overwritten that pointer (T54).
-    ListingManifests,
     CheckingSizes,
     /// The tasks that are left for the replacements.
     ReadingBack(VecDeque<Task>),
     Composing,
-    /// The pages, the manifest and its pointer are written, and the manifest is proposed when no write is left.
+    /// The pages and the manifest are written, and the manifest is proposed when no write is left.
     Writing {
         composed: Box<Composed>,
         is_reading: bool,
@@ -128,20 +124,12 @@ impl Writer {
         has_changed
     }
 
-    /// A commit in a new term stops the purge by a machine that is resumed from before the restore of the topic (T50). The
-    /// metadata do not tell whether an earlier leader has made one.
-    fn must_show_restore(&self, point: &TierPoint, situation: &Situation<'_>) -> bool {
-        let has_committed = self.committed.is_some_and(|own| Some(own.name.term) == self.term);
-        situation.is_restored && point.has_records() && !has_committed && !planted!(T50)
-    }
-
     fn begin_round(&mut self, point: &TierPoint, situation: &Situation<'_>, out: &mut Outbox<'_>) {
         let (now, target) = (situation.now.mono, self.upload_target(point, situation));
         let has_other_work = self.has_expired(point)
             || point.is_unverified
             || self.collector.wants_commit
             || self.cleaner.is_running()
-            || self.must_show_restore(point, situation)
             || self.has_topic_changed(point, situation);
         let lost = if point.is_unverified || self.is_rebuilt {
             VecDeque::new()
@@ -159,11 +147,9 @@ impl Writer {
         if self.last_round.is_some_and(|last| now.since(last) < pause) || !self.line.is_free(now) {
             return;
         }
-        if self.listing != Listing::Confirmed {
-            return self.probe(out);
-        }
         if self.term.is_none() {
-            return out.push(Action::Propose(self.claim(point, self.token, situation)));
+            return out
+                .push(Action::Propose(TierAction::Claim { token: self.token, above: self.highest_term }));
         }
         let base = if point.start > self.manifest.tail.end {
             Tail::at(point.start)
@@ -203,8 +189,6 @@ impl Writer {
         let task = match &round.stage {
             Stage::Uploading => return,
             Stage::Probing | Stage::FindingMarker => Task::ReadMarker,
-            Stage::ReadingPointer => Task::ReadPointer,
-            Stage::ListingManifests => Task::ListManifests,
             Stage::CheckingSizes => {
                 Task::CheckSizes(round.uploads.iter().map(|upload| upload.entry).collect())
             }
@@ -282,10 +266,12 @@ impl Writer {
     fn add_upload(&mut self, mut upload: Upload, object: Object) -> Option<Action> {
         let previous =
             self.round.as_ref()?.tail().epoch_cache().epoch_of(EndOffset(upload.entry.first.0 - 1));
-        let name = object.fingerprint.stamp(linked(self.next_data_name(upload.tail.is_none()), previous));
+        let name = object.fingerprint.stamp(linked(self.next_name(), previous));
         upload.entry.name = name;
-        self.collector.own.add_upload(name);
-        self.collector.list.add([name]);
+        self.uploads.insert(name);
+        if self.uploads.len() > FAILED_UPLOADS_MAX {
+            self.uploads.pop_first();
+        }
         self.round.as_mut()?.uploads.push(upload);
         Some(Action::Request(Asker::Upload(name), Task::WriteObject(name, object)))
     }
@@ -338,36 +324,9 @@ impl Writer {
         (self.last_round, self.waiting_since) = (None, Some(Instant::ZERO));
     }
 
-    /// Takes the manifests that a response shows. A writer proposes each of its own until it is committed, so later ones are foreign.
-    fn note_manifests(&mut self, result: Result<Answer, Failure>) -> Result<(), Failure> {
-        let mut found = match (self.round.as_ref().map(|round| &round.stage), result) {
-            (Some(Stage::ReadingPointer), result) => {
-                Vec::from_iter(Answer::pointer(result)?.map(|it| it.manifest))
-            }
-            (Some(Stage::ListingManifests), Ok(Answer::Listing(listed))) => {
-                listed.keys().filter_map(|path| parse_manifest_path(path)).collect()
-            }
-            (_, result) => return result.map(drop),
-        };
-        found.retain(|it| Some(*it) > self.committed.max(self.manifest.name) && !planted!(T52));
-        found.iter().for_each(|it| self.collector.note_name(it.name));
-        self.orphans.lost_commits.add(found.into_iter());
-        Ok(())
-    }
-
-    /// Whether the pointer may not show all later manifests.
-    fn must_list(&self) -> bool {
-        let has_foreign = self.collector.highest_foreign > self.committed.map(|own| own.name);
-        self.committed_at.is_some()
-            && (self.collector.complete_at < self.committed_at || has_foreign)
-            && !planted!(T54)
-    }
-
     pub(super) fn round_answered(&mut self, result: Result<Answer, Failure>, now: Instant) {
-        let result = self.note_manifests(result);
         let is_lost = result.as_ref().is_err_and(Failure::is_loss);
         let is_done = self.line.end(result.map_err(Failure::uncommitted), now).is_some();
-        let must_list = self.must_list();
         let Some(round) = &mut self.round else { return };
         match &mut round.stage {
             Stage::CheckingSizes if is_lost => self.abandon_round(),
@@ -381,9 +340,7 @@ impl Writer {
             Stage::Writing { is_reading, .. } if is_lost => *is_reading = false,
             _ if !is_done => {}
             Stage::Probing => round.stage = Stage::Uploading,
-            Stage::FindingMarker => round.stage = Stage::ReadingPointer,
-            Stage::ReadingPointer if must_list => round.stage = Stage::ListingManifests,
-            Stage::ReadingPointer | Stage::ListingManifests => {
+            Stage::FindingMarker => {
                 round.stage = if round.uploads.is_empty() { Stage::Composing } else { Stage::CheckingSizes };
             }
             Stage::CheckingSizes => {
@@ -419,7 +376,7 @@ impl Writer {
         self.round
             .iter_mut()
             .for_each(|round| (round.base, round.target) = (manifest.tail.clone(), manifest.tail.end));
-        // The first sweep finds the objects that it no longer reaches.
+        // The first sweep after the commit deletes them.
         let known = self.pages.values().flat_map(|page| &**page).chain(&self.manifest.entries);
         self.collector.list.add(known.filter(|it| it.end > manifest.tail.end).map(|it| it.name));
         self.manifest = Arc::new(manifest);
@@ -446,8 +403,8 @@ impl Writer {
             replacements: entries(false),
             tail: round.tail().clone(),
             cleaned_to: round.cleaned_to.unwrap_or(self.manifest.cleaned_to),
-            predecessors: self.orphans.predecessors.clone(),
-            list: situation.lists_garbage.then(|| self.collector.list.clone()),
+            list: self.collector.list.clone(),
+            uploads: self.uploads.clone(),
         };
         let has_moved = change.start > self.manifest.start;
         let needed = |page: &Entry| {
@@ -471,19 +428,6 @@ impl Writer {
         self.drive_round(point, situation, out);
     }
 
-    /// Its uncommitted uploads, its garbage, and the manifest that it is writing or proposing.
-    pub(crate) fn retraction(&self) -> Retraction {
-        let stage = self.round.as_ref().map(|round| &round.stage);
-        let composed = if let Some(Stage::Writing { composed, .. }) = stage { Some(composed) } else { None };
-        // The metadata may have that manifest already.
-        let replaced = composed.iter().flat_map(|it| &it.garbage.objects);
-        let garbage = self.collector.garbage().chain(self.orphans.released()).chain(replaced);
-        let manifest = composed.and_then(|it| it.manifest.name).map(|it| it.name);
-        let names = garbage.filter_map(|path| parse_data_path(path)).chain(manifest);
-        let names = names.chain(self.collector.own.uncommitted.iter().copied()).collect();
-        Retraction { place: self.place, claim: self.term.map(|_| self.token), names }
-    }
-
     /// Ends the round if the metadata have its manifest.
     pub(super) fn note_commit(&mut self, point: &TierPoint, situation: &Situation<'_>, out: &mut Outbox<'_>) {
         let is_committed = |round: &mut Round| matches!(&round.stage, Stage::Writing { composed, .. } if composed.manifest.name == point.manifest);
@@ -493,9 +437,8 @@ impl Writer {
             return;
         };
         hit!(tier_committed);
-        uploads.iter().for_each(|upload| _ = self.collector.own.uncommitted.remove(&upload.entry.name));
-        self.collector.list.remove(uploads.iter().map(|upload| upload.entry.name));
-        (self.is_rebuilt, self.committed_at) = (false, Some(situation.now.mono));
+        self.uploads.clear();
+        self.is_rebuilt = false;
         self.reuploads.failure.take_if(|_| uploads.iter().any(|upload| upload.tail.is_none()));
         let repaired = uploads.into_iter().filter_map(|upload| upload.repairs);
         let repaired: Vec<_> = repaired.chain(self.collector.lost_manifest.take()).collect();

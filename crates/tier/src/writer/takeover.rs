@@ -1,24 +1,17 @@
 //! A new leader finds the marker and the manifest that it continues. It keeps looking for a lost manifest while that is
-//! being rebuilt. It refuses a listing that lacks what the pointer names (T40).
+//! being rebuilt.
 
 use super::Writer;
-use super::lost_commits::LostCommits;
-use super::orphan_check::epoch_end;
-use super::pins::Pins;
-use super::probe::Listing;
 use super::rebuild::Rebuilder;
 use crate::action::{Action, Inspection, Outbox};
 use crate::failure::{Failure, FailureKind};
 use crate::garbage_list::GarbageList;
-use crate::lineage::next_timeline;
 use crate::manifest::Manifest;
-use crate::names::{parse_data_path, parse_manifest_path, parse_object_path};
-use crate::pointer::Pointer;
-use crate::predecessors::Predecessors;
+use crate::names::{parse_manifest_path, parse_object_path};
 use crate::request::{Answer, Task};
-use crate::situation::{Facts, Situation};
-use base::{EndOffset, Instant, Span, hit, planted};
-use cluster::tier::{ManifestName, ObjectName, TierAction, TierPoint};
+use crate::situation::Situation;
+use base::{Instant, Span, hit, planted};
+use cluster::tier::{ManifestName, TierAction, TierPoint};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -32,8 +25,6 @@ pub(super) enum Takeover {
     /// The marker is written, and the metadata do not say so yet.
     MarkerWritten,
     MarkerFound,
-    /// It is read first, so that all objects which it names are older than the listing.
-    PointerRead(Option<Pointer>),
     Listed(Listed),
     Complete,
 }
@@ -41,13 +32,8 @@ pub(super) enum Takeover {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Listed {
     manifests: Vec<ManifestName>,
-    /// The one that the pointer names, which may be lost.
-    proposed: Option<ManifestName>,
-    data: Vec<ObjectName>,
     /// The path of the newest object of any kind.
     newest: String,
-    /// The paths in the pointer that it lacks, until they are known not to exist.
-    absent: Vec<String>,
 }
 
 impl Writer {
@@ -64,8 +50,7 @@ impl Writer {
         if let Some(rebuilder) =
             self.rebuilder.as_mut().filter(|_| !is_complete && !self.may_be_stale && point.has_records())
         {
-            let writers = self.own_pointer.as_ref().and_then(|pointer| pointer.writers.as_ref());
-            rebuilder.step((point, writers.unwrap_or(&Predecessors::default())), situation, out);
+            rebuilder.step((point, &GarbageList::default()), situation, out);
         }
         let task = match &self.takeover {
             Takeover::Complete => return true,
@@ -76,28 +61,15 @@ impl Writer {
                 out.push(Action::Propose(TierAction::Marker));
                 return false;
             }
-            Takeover::MarkerFound => {
-                self.committed = point.manifest;
-                Task::ReadPointer
-            }
-            Takeover::PointerRead(None) if self.rebuilder.is_some() && !point.is_unverified => {
-                Task::ListManifests
-            }
-            Takeover::PointerRead(_) => Task::ListPartition,
-            Takeover::Listed(Listed { absent, .. }) if !absent.is_empty() => Task::Measure(absent.clone()),
-            Takeover::Listed(Listed { manifests: listed, proposed, data, newest, .. }) => {
+            Takeover::MarkerFound if self.rebuilder.is_some() && !point.is_unverified => Task::ListManifests,
+            Takeover::MarkerFound => Task::ListPartition,
+            Takeover::Listed(Listed { manifests: listed, newest }) => {
                 self.committed = point.manifest;
                 let generation = point.manifest.map(|own| own.generation);
                 let is_later = |it: &ManifestName| {
                     Some(*it) > point.manifest && (point.is_unverified || Some(it.generation) > generation)
                 };
                 let has_later = listed.iter().any(is_later);
-                let uncommitted = listed.iter().chain(proposed).copied();
-                self.orphans.lost_commits = LostCommits::default();
-                self.orphans
-                    .lost_commits
-                    .add(uncommitted.filter(|it| Some(*it) > point.manifest && !point.is_unverified));
-                self.orphans.pins = Pins::plan(data.clone(), point);
                 self.may_be_stale = has_later || point.is_unverified || self.highest_term > point.term;
                 // A manifest that is lost is not needed once its records are deleted, unless the store has a later one.
                 let is_corrupt = self.line.failure.as_ref().is_some_and(|it| it.kind == FailureKind::Damaged);
@@ -126,31 +98,8 @@ impl Writer {
         false
     }
 
-    /// Requests a term above all in the store.
-    pub(super) fn claim(&self, point: &TierPoint, token: u64, situation: &Situation<'_>) -> TierAction {
-        let is_restored = self.highest_term > point.term && self.manifest.name.is_none();
-        let above = if is_restored { next_timeline(self.highest_term) } else { self.highest_term };
-        match epoch_end(point, situation.facts).filter(|_| situation.records_predecessors) {
-            Some(writer_end) => TierAction::ClaimAfter { token, above, writer_end },
-            None => TierAction::Claim { token, above },
-        }
-    }
-
-    /// Only the log's epochs show whether the last writer's later uploads are lost. A deletion before the next term moves the evidence
-    /// to the metadata (T37).
-    pub(super) fn trim(&self, start: EndOffset, point: &TierPoint, facts: &Facts) -> TierAction {
-        if self.term.is_some() {
-            return TierAction::Trim(start);
-        }
-        TierAction::TrimUnchecked { start, writer_end: epoch_end(point, facts).unwrap_or(point.end) }
-    }
-
     fn continue_with(&mut self, manifest: Arc<Manifest>) -> Takeover {
-        let pointer = self.own_pointer.take().filter(|it| Some(it.manifest) == manifest.name);
-        let lists = pointer.iter().flat_map(|it| &it.garbage).chain(&manifest.garbage);
-        self.collector.list.add(lists.flat_map(GarbageList::names));
-        let recorded = pointer.and_then(|it| it.writers).or_else(|| manifest.predecessors.clone());
-        self.orphans.predecessors = manifest.with_own_writers(recorded.unwrap_or_default());
+        self.collector.list.add(manifest.garbage.iter().flat_map(GarbageList::names));
         self.manifest = manifest;
         self.line.succeed();
         Takeover::Complete
@@ -167,11 +116,11 @@ impl Writer {
             return Ok(listed.iter().copied().max().max(point.manifest));
         }
         let generation = point.manifest.map_or(0, |own| own.generation);
-        // No import takes a manifest that sorts before the committed one, so its objects are rescued instead.
+        // No import takes a manifest that sorts before the committed one, so its objects stay as orphans.
         let is_later = |it: &ManifestName| Some(*it) > point.manifest && it.generation > generation + 1;
         // A term is committed before its first object is written.
         let is_ahead = self.highest_term > point.term || listed.iter().any(is_later);
-        // No import finds objects that never had a manifest, so those are rescued instead.
+        // Objects that never had a manifest stay as orphans too.
         let has_manifest = point.manifest.is_some() || !listed.is_empty();
         if is_ahead && has_manifest && !planted!(T17) {
             Err(Failure::new(FailureKind::Ahead, newest))
@@ -182,28 +131,12 @@ impl Writer {
 
     pub(super) fn takeover_answered(&mut self, result: Result<Answer, Failure>, now: Instant) {
         let stage = std::mem::replace(&mut self.takeover, Takeover::Begun);
-        if stage == Takeover::MarkerFound {
-            if let Some(pointer) = self.line.end(Answer::pointer(result), now) {
-                self.own_pointer =
-                    pointer.clone().filter(|it| Some(it.manifest) == self.committed).map(Box::new);
-                let later = pointer.filter(|it| Some(it.manifest) > self.committed && !planted!(T40));
-                self.takeover = Takeover::PointerRead(later);
-            }
-            return;
-        }
         self.takeover = match (stage, self.line.end(result, now)) {
             (Takeover::Begun, Some(Answer::Done)) => Takeover::MarkerWritten,
             (Takeover::MarkerWritten, Some(Answer::Done)) => Takeover::MarkerFound,
-            (Takeover::PointerRead(pointer), Some(Answer::Listing(listed))) => {
-                Takeover::Listed(self.note_listing(&listed, pointer.as_ref()))
+            (Takeover::MarkerFound, Some(Answer::Listing(listed))) => {
+                Takeover::Listed(self.note_listing(&listed))
             }
-            (Takeover::Listed(listed), Some(Answer::Listing(found))) => match found.keys().next() {
-                None => Takeover::Listed(Listed { absent: Vec::new(), ..listed }),
-                Some(path) => {
-                    self.line.fail(Failure::unlisted(path, "exists"), now);
-                    Takeover::Begun
-                }
-            },
             (_, Some(Answer::Manifest(manifest))) => self.continue_with(manifest),
             (Takeover::Listed(_), None) if self.line.failure.as_ref().is_some_and(Failure::is_loss) => {
                 self.manifest_lost()
@@ -212,28 +145,18 @@ impl Writer {
         };
     }
 
-    fn note_listing(&mut self, listed: &BTreeMap<String, u64>, pointer: Option<&Pointer>) -> Listed {
+    fn note_listing(&mut self, listed: &BTreeMap<String, u64>) -> Listed {
         let name = |path| parse_object_path(path).or_else(|| Some(parse_manifest_path(path)?.name));
         let (newest, path) =
             listed.keys().filter_map(|path| Some((name(path)?, &**path))).max().unwrap_or_default();
         self.highest_term = newest.term;
-        if !listed.is_empty() {
-            self.listing = Listing::Confirmed;
-        }
-        let expected = pointer.into_iter().flat_map(|pointer| pointer.paths(self.place));
-        Listed {
-            manifests: listed.keys().filter_map(|path| parse_manifest_path(path)).collect(),
-            proposed: pointer.map(|it| it.manifest),
-            data: listed.keys().filter_map(|path| parse_data_path(path)).collect(),
-            newest: path.to_owned(),
-            absent: expected.filter(|path| !listed.contains_key(path)).collect(),
-        }
+        let manifests = listed.keys().filter_map(|path| parse_manifest_path(path)).collect();
+        Listed { manifests, newest: path.to_owned() }
     }
 
     pub(crate) fn inspected(&mut self, inspection: Inspection) {
-        match &mut self.rebuilder {
-            Some(rebuilder) if rebuilder.line.is_busy => rebuilder.inspected(inspection),
-            Some(_) | None => self.orphans.inspected(inspection),
+        if let Some(rebuilder) = &mut self.rebuilder {
+            rebuilder.inspected(inspection);
         }
     }
 

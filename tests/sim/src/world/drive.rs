@@ -65,9 +65,6 @@ impl World {
             self.crash(owner_id.node);
             return Ok(());
         }
-        if owner_id.owner == Owner::Metadata {
-            self.note_commits(owner_id.node);
-        }
         if self.is_cluster() && owner_id.owner == Owner::Metadata {
             self.check_node_metadata(owner_id.node)?;
         }

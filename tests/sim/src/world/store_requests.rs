@@ -40,24 +40,9 @@ impl World {
         {
             return Err(format!("the object {path} is overwritten"));
         }
-        if let Operation::Put(path, _) = &operation
-            && broker::tier::parse_manifest_path(path).is_some()
-            && !self.store.objects.0.contains_key(path)
-        {
-            self.store.uncommitted.insert(path.clone());
-        }
-        let scanned: Vec<_> = if let Operation::Scan(scans) = &operation {
-            scans.iter().map(|(path, _)| path.clone()).collect()
-        } else {
-            Vec::new()
-        };
-        if let Operation::Copy(path, _) = &operation {
-            self.store.note_rescue(path);
-        }
         self.trace.event(self.now.as_nanos(), "store", || match &operation {
             Operation::Put(path, _) => format!("put {path}"),
             Operation::Get(..)
-            | Operation::Copy(..)
             | Operation::Scan(_)
             | Operation::Sizes(_)
             | Operation::List(_)
@@ -70,7 +55,7 @@ impl World {
         } else {
             self.store.objects.apply(operation)
         };
-        if !self.calm && self.store.hides_an_object(&mut response, &scanned) {
+        if !self.calm && self.store.hides_an_object(&mut response) {
             self.report.count("store hides an object");
         }
         if let Some((owner_id, request)) = sender {

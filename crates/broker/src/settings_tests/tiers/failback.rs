@@ -63,7 +63,7 @@ fn the_records_before_a_cut_stay_and_the_objects_after_it_go() {
         site.run(3_000);
         site.has_new_from(cut);
         assert!(site.usage(1).tier_end > cut && !site.data_objects().contains(before.last().unwrap()));
-        assert_eq!((&*site.findings(1), site.has_logged("are rescued")), ("[]", false));
+        assert_eq!(site.findings(1), "[]");
     }
 }
 
@@ -82,7 +82,7 @@ fn the_objects_after_a_cut_expire_although_no_leader_has_checked_them() {
     site.restart(1);
     site.store.fails = None;
     site.run(200_000);
-    assert!(site.files(false).is_empty(), "{:#?}", site.log);
+    assert_eq!(site.findings(1), "[]");
     assert!(site.data_objects().iter().all(|path| !before.contains(path)));
     site.has_exactly(cut + 90..cut + 100);
 }

@@ -59,11 +59,12 @@ fn a_lost_manifest_is_rebuilt_without_deleted_records_or_another_upload() {
     let all = site.stream(60).store.objects.0.clone();
     site.trim(13);
     site.run(5_000);
-    let objects = site.files(true);
+    let objects = site.files();
     site.store.objects.0.extend(all);
     site.restart_without(|path| path.ends_with(".page"));
-    assert!(site.files(true) == objects && site.has_logged("have been uploaded again"));
-    site.delete_rescued();
+    assert!(site.has_logged("have been uploaded again"));
+    site.delete_orphans();
+    assert!(site.files() == objects);
     site.has_recovered(13..60);
 }
 
@@ -142,7 +143,7 @@ fn a_rebuild_waits_for_a_lost_object_or_the_deletion_of_its_records() {
         } else {
             site.trim(start);
             site.run(70_000);
-            site.delete_rescued();
+            site.delete_orphans();
         }
         site.has_recovered(if is_put_back { 0 } else { start }..60);
     }
@@ -172,7 +173,7 @@ fn objects_that_compaction_has_replaced_are_not_adopted() {
         let earlier = site.stream(10).store.objects.0.clone();
         (0..15).for_each(|key| site.put(key, false));
         site.stream(10).stream(10).stream(10).run(10_000);
-        let (records, current) = (site.read_all().unwrap(), site.files(true));
+        let (records, current) = (site.read_all().unwrap(), site.files());
         let (first, _) = current.iter().min_by_key(|(_, content)| content[7]).unwrap();
         site.store.objects.0.extend(earlier);
         site.restart_without(|path| loses_replacement && path.ends_with(first));
@@ -180,7 +181,7 @@ fn objects_that_compaction_has_replaced_are_not_adopted() {
             site.reports(1, "do not have the committed size");
             assert_eq!(site.read_all(), Err(ErrorCode::KafkaStorageError));
         } else {
-            assert_eq!((site.read_all(), site.files(true)), (Ok(records), current));
+            assert_eq!((site.read_all(), site.files()), (Ok(records), current));
         }
     }
 }
@@ -372,7 +373,7 @@ fn a_disk_from_before_the_first_upload_loses_no_object() {
         } else {
             let file = objects[0].rsplit('/').next().unwrap();
             assert!(site.data_objects().iter().any(|path| path.ends_with(file)));
-            assert!(site.has_logged("offsets 0 to 0 are rescued") && site.usage(1).tier_end == 10);
+            assert!(site.findings(1).contains("1 orphaned objects") && site.usage(1).tier_end == 10);
         }
     }
 }

@@ -1,31 +1,27 @@
 //! Tiered topics: what their tests share, and the effects of their settings.
 
 mod compaction;
-mod deleted_orphans;
 mod failback;
 mod failures;
 mod filling;
-mod garbage_lists;
+mod garbage;
+mod listings;
 mod losses;
-mod lost_commits;
 mod manifests;
 mod markers;
 mod orphans;
-mod pointers;
-mod predecessors;
-mod purged_orphans;
 mod purges;
 mod reads;
-mod resumed;
 mod retained;
 mod retention;
 mod scrubbing;
+mod snapshots;
 
 use super::coordinators::init;
 use super::requests::{batch, produce_request};
 use super::{Case, Site, Trial, case, check};
 use cluster::config::ResourceKind;
-use cluster::tier::{GARBAGE_LIST_LEVEL, PREDECESSORS_LEVEL, TierUsage};
+use cluster::tier::TierUsage;
 use seglog::disk::Disk as _;
 use wire::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
 use wire::end_txn::EndTxnRequest;
@@ -45,10 +41,6 @@ const FILE: &str = "ottla.remote.storage.url=file:///tier log.retention.check.in
 const TIERED: &str = "remote.storage.enable=true";
 /// They then leave the disk.
 pub(super) const REMOTE: &str = "remote.storage.enable=true local.retention.ms=200";
-/// An orphan needs no entry in a garbage list at this level.
-const UNLISTED_LEVEL: i16 = GARBAGE_LIST_LEVEL - 1;
-/// At the first, only the pointer has the earlier writers, and nothing lists the garbage.
-const LEVELS: [i16; 2] = [PREDECESSORS_LEVEL - 1, GARBAGE_LIST_LEVEL];
 
 #[rustfmt::skip] // one row per setting
 const CASES: &[Case] = &[
@@ -119,16 +111,7 @@ impl Trial {
 
 /// Nodes with the topic `t`.
 pub(super) fn tiered(nodes: usize, replicas: &[i32], topic: &str) -> Site {
-    tiered_with(FILE, nodes, replicas, topic)
-}
-
-/// The same at a feature level.
-fn tiered_at(level: i16, nodes: usize, replicas: &[i32], topic: &str) -> Site {
-    tiered_with(&format!("{FILE} test.ottla.version={level}"), nodes, replicas, topic)
-}
-
-fn tiered_with(file: &str, nodes: usize, replicas: &[i32], topic: &str) -> Site {
-    let mut site = Site::start(&vec![file; nodes]);
+    let mut site = Site::start(&vec![FILE; nodes]);
     assert_eq!(site.create("t", replicas, topic), 0);
     site.run(500);
     site.via = usize::try_from(replicas[0]).unwrap();

@@ -52,7 +52,6 @@ fn a_cold_start_suspends_a_purge_whatever_the_store_shows() {
     for (nodes, records) in [(1, 0), (1, 10), (3, 0), (3, 10)] {
         let mut site = before_restore(nodes, records);
         site.store.unlisted = site.paths(|path| path.contains("/0000000002-"));
-        site.lose_pointer();
         let objects = site.data_objects();
         (1..=nodes).for_each(|id| site.start(id));
         site.all_serve();
@@ -132,7 +131,6 @@ fn spares_a_restored_topic(change_store: fn(&mut Site)) {
 #[test]
 fn a_listed_later_term_stops_a_purge() {
     spares_a_restored_topic(|site| {
-        site.lose_pointer();
         site.omit_later_term();
         let first = site.data_objects().remove(0);
         let upload = site.store.objects.0[&first].clone();
@@ -141,22 +139,7 @@ fn a_listed_later_term_stops_a_purge() {
 }
 
 #[test]
-fn a_pointer_to_a_later_term_stops_a_purge() {
-    spares_a_restored_topic(Site::omit_later_term);
-}
-
-#[test]
-fn a_corrupt_pointer_stops_a_purge() {
-    spares_a_restored_topic(|site| {
-        site.omit_later_term();
-        let path = site.pointer();
-        site.store.corrupt(&path);
-    });
-}
-
-#[test]
 fn without_their_rules_a_restored_topic_would_be_purged() {
     assert_caught(Bug::T36, a_listed_later_term_stops_a_purge);
-    assert_caught(Bug::T43, a_pointer_to_a_later_term_stops_a_purge);
     assert_caught(Bug::T45, a_cold_start_suspends_a_purge_whatever_the_store_shows);
 }

@@ -10,9 +10,7 @@ use crate::node::view::Node;
 use base::{EndOffset, Now};
 use cluster::Image;
 use cluster::config::{ResourceKind, manifest_settings};
-use cluster::controller::OTTLA_VERSION;
 use cluster::tier::TierChange;
-use cluster::tier::{GARBAGE_LIST_LEVEL, PREDECESSORS_LEVEL};
 use replica::{ProduceError, Replica, UploadError};
 use std::ops::Range;
 use std::sync::Arc;
@@ -61,12 +59,8 @@ impl Storage {
                 reads_back: upkeep.reads_back,
             },
             has_marker: image.tiers.has_marker,
-            records_predecessors: image.feature_level(OTTLA_VERSION) >= PREDECESSORS_LEVEL,
-            lists_garbage: image.feature_level(OTTLA_VERSION) >= GARBAGE_LIST_LEVEL,
             has_controller: self.shared.health.board.status().report.has_controller,
-            is_restored: image.topic_by_id(key.0).is_some_and(|topic| topic.restored_from.is_some()),
             point: place.and_then(|place| image.tiers.point(place.tier, place.partition)),
-            handovers: place.map_or(&[], |place| image.tiers.handovers(place.tier, place.partition)),
             cut: *cut,
             facts,
             describe: &|| describe(image, &self.node, replica),
@@ -97,7 +91,7 @@ impl Storage {
                 let request = (Purpose::Machine(addressee, asker), place, task);
                 return tiers.requests.queue_upload(request, self.local.settings.tiers.copy_rate, now.mono);
             }
-            (Action::Request(asker, task), Some(place)) | (Action::RequestAt(place, asker, task), _) => {
+            (Action::Request(asker, task), Some(place)) => {
                 return tiers.requests.queue_for((addressee, asker), place, task);
             }
             (Action::Propose(action), Some(place)) => {
@@ -113,17 +107,6 @@ impl Storage {
             }
             (Action::Reuploaded(lost), _) => {
                 return self.report_reuploads(&format!("{}-{}", replica.name, key.1), &lost, fx);
-            }
-            (Action::Rescued(rescued), _) => {
-                return self.report_rescue(&format!("{}-{}", replica.name, key.1), &rescued, fx);
-            }
-            (Action::Expired(offsets), _) => {
-                let (name, first, last) = (&replica.name, offsets.start, offsets.end.0 - 1);
-                let text = format!(
-                    "{name}-{}: deleting orphans below the log start, offsets {first} to {last}",
-                    key.1
-                );
-                return fx.log(Level::Info, text);
             }
             (Action::AwaitRoom, _) => return tiers.requests.await_room(key),
             (Action::Build(plan), _) => {

@@ -98,7 +98,7 @@ impl Storage {
         if findings.is_empty() {
             findings.extend(self.of_scrubbing(now.mono));
         }
-        findings.extend(self.tiers.parts.values().filter_map(|part| self.of_orphans(part)).take(NAMED_MAX));
+        findings.extend(self.of_orphans());
         findings.extend(self.of_cluster().into_iter().filter(|_| self.is_purger()));
         for finding in findings.iter().filter(|finding| !self.tiers.watch.logged.contains(&finding.remedy)) {
             fx.log(if finding.is_fault { Level::Error } else { Level::Warn }, finding.to_string());

@@ -1,6 +1,7 @@
 //! The findings about missing and corrupt objects. Each remedy saves what a disk still has before it gives
 //! records up.
 
+use super::findings::and_others;
 use super::{Part, Storage};
 use crate::node::effects::{Effects, Level};
 use crate::node::health::{Check, Finding, shell_word};
@@ -8,7 +9,7 @@ use base::EndOffset;
 use seglog::dir::LogDir;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use tier::{Facts, Failure, FailureKind, Rebuild, Rescued};
+use tier::{Facts, Failure, FailureKind, Rebuild};
 
 const PUT_BACK: &str = "Put the object back from a version or a copy of the store";
 const ELECT: &str = "(put it first with kafka-reassign-partitions, then run kafka-leader-election)";
@@ -45,53 +46,23 @@ impl Storage {
         self.shared.health.note_loss(Check::Tier, "objects".into(), finding);
     }
 
-    pub(super) fn report_rescue(&self, name: &str, rescued: &Rescued, fx: &mut Effects) {
-        let has = if rescued.has_expired { "may have" } else { "has" };
-        let cause = format!(
-            "{name} {has} lost uploaded records, as after an unclean election, disk corruption or a restore of its disks"
-        );
-        self.note_rescue(&cause, rescued, fx);
-    }
-
-    pub(super) fn report_purge_rescue(&self, name: &str, rescued: &Rescued, fx: &mut Effects) {
-        let cause = format!(
-            "The purge of {name} has found uploads that no leader had checked. After a return to a snapshot or an unclean election they can be the only copy of their records; after a plain failover they are records of the purged topic"
-        );
-        self.note_rescue(&cause, rescued, fx);
-    }
-
-    /// After this warning has expired, the folder is reported as unknown.
-    fn note_rescue(&self, cause: &str, rescued: &Rescued, fx: &mut Effects) {
-        let Rescued { tier, offsets, has_expired } = rescued;
-        let caveat = if *has_expired {
-            ". They may be deleted records, since retention, DeleteRecords or compaction has passed them"
-        } else {
-            ""
-        };
-        let url = format!("{}/{}", self.folder(), tier::tier_folder(*tier));
-        let what = format!(
-            "{cause}. The objects with the offsets {} to {} are rescued in {url}{caveat}",
-            offsets.start,
-            offsets.end.0 - 1
-        );
-        let remedy = format!(
-            "`ottla storage import {}` copies them to a new topic. Then delete that folder. If this cluster is a copy of another, take its access to the store away",
-            shell_word(&url)
-        );
-        let finding = Finding::warning(what, remedy);
-        fx.log(Level::Warn, finding.to_string());
-        self.shared.health.note_loss(Check::Tier, url, finding);
-    }
-
-    pub(super) fn of_orphans(&self, part: &Part) -> Option<Finding> {
-        let causes: Vec<_> = part.machine.unreadable_orphans().iter().map(ToString::to_string).collect();
-        if causes.is_empty() {
-            return None;
-        }
-        let (name, folder, causes) = (part.name(), self.folder(), causes.join(", "));
+    /// Counts the orphans that the leaders on this broker leave in the store.
+    pub(super) fn of_orphans(&self) -> Option<Finding> {
+        let parts =
+            Vec::from_iter(self.tiers.parts.values().filter(|it| it.machine.kept_orphans().next().is_some()));
+        let sizes = Vec::from_iter(parts.iter().flat_map(|part| part.machine.kept_orphans()));
         Some(Finding::warning(
-            format!("{name} keeps orphaned objects that it cannot check: in {folder}, {causes}"),
-            "Check the store and the network to it. If they stay unreadable, move them out of the store. Consumers do not need them, but after an unclean election, a repair or a restore of the disks they may be the last copy of their records",
+            format!(
+                "The store has {} orphaned objects ({} KiB) of {}{}. A failover can leave them. After an unclean election or a return to a snapshot, they may be the only copy of their records",
+                sizes.len(),
+                sizes.iter().sum::<u64>().div_ceil(1 << 10),
+                parts.first()?.name(),
+                and_others(parts.len())
+            ),
+            format!(
+                "`ottla storage gc {}` lists them, and shows how to import or delete them",
+                shell_word(&self.folder())
+            ),
         ))
     }
 

@@ -21,10 +21,10 @@ use crate::node::mail::MetadataMail;
 use crate::node::owner::Owner;
 use crate::node::view::Node;
 use base::{EndOffset, Instant, LeaderEpoch, Now, PartitionIndex, Rng, Span};
+use cluster::Delta;
 use cluster::config::{Cut, Cuts, ResourceKind};
 use cluster::controller::Command;
 use cluster::tier::{CheckAge, Coverage, Phase, TierAction, TierChange, TierId};
-use cluster::{Delta, Image};
 use disk_watch::DiskWatch;
 use findings::{REPORTED_AFTER, Watch};
 use flags::Flags;
@@ -34,7 +34,7 @@ use retained::Retained;
 use scrubbing::Scrubbing;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, PoisonError};
-use tier::{CatalogWriter, Facts, Failure, Partition, Place, Purger, Retractions, Sizes};
+use tier::{CatalogWriter, Facts, Failure, Partition, Place, Purger, Sizes};
 
 /// The ticket of proposals to the controller.
 pub(super) const PROPOSALS: u64 = 1;
@@ -112,7 +112,6 @@ pub(super) struct Tiers {
     proposals: BTreeMap<(TierId, Option<PartitionIndex>, u32), TierChange>,
     is_proposing: bool,
     purger: Purger,
-    retractions: Retractions,
     catalog: CatalogWriter,
     watch: Watch,
     disk: DiskWatch,
@@ -139,7 +138,6 @@ impl Tiers {
             proposals: BTreeMap::new(),
             is_proposing: false,
             purger: Purger::default(),
-            retractions: Retractions::default(),
             catalog: CatalogWriter::default(),
             watch: Watch::default(),
             disk: DiskWatch::default(),
@@ -153,12 +151,6 @@ impl Tiers {
     /// The machines repeat what the metadata do not show, so the reply does not matter.
     pub(super) const fn proposed(&mut self) {
         self.is_proposing = false;
-    }
-
-    fn remove(&mut self, key: Key, image: &Image) {
-        if let Some(retraction) = self.parts.remove(&key).and_then(|part| part.machine.retraction()) {
-            self.retractions.add(retraction, &image.tiers);
-        }
     }
 
     fn propose(&mut self, change: TierChange) {
@@ -175,7 +167,7 @@ impl Storage {
             image.tiers.of(key.0).next().is_some() || replica.relied_tier().is_some()
         };
         let Some(replica) = self.view.replicas.get(&key).filter(is_tracked) else {
-            return tiers.remove(key, image);
+            return drop(tiers.parts.remove(&key));
         };
         let place = image.tiers.active(key.0).map(|tier| Place { tier: tier.id, partition: key.1 });
         let state = image.topic_by_id(key.0).and_then(|topic| topic.partition(key.1));
@@ -215,7 +207,6 @@ impl Storage {
             overdue: None,
             undeleted: None,
         };
-        tiers.remove(key, image);
         tiers.parts.insert(key, part);
         tiers.urgent.insert(key);
     }
@@ -301,9 +292,8 @@ impl Storage {
             self.plan_scrubs(now.mono);
             self.flag_suspects(now.mono);
             if !self.has_retired_store() {
-                self.step_purger(now, fx);
+                self.step_purger(now);
                 self.step_catalog(now.mono);
-                self.step_retractions(now.mono);
             }
             self.report_tiers(now, fx);
         }
@@ -360,7 +350,7 @@ impl Storage {
             && self.is_purger()
     }
 
-    fn step_purger(&mut self, now: Now, fx: &mut Effects) {
+    fn step_purger(&mut self, now: Now) {
         let Some((earliest, latest)) = self.shared.clock.bounds(now).filter(|_| self.is_purger()) else {
             return;
         };
@@ -374,18 +364,9 @@ impl Storage {
         if let Some((place, task)) = request {
             self.tiers.requests.queue(Purpose::Purger, place, task);
         }
-        for (name, rescued) in self.tiers.purger.take_rescued() {
-            self.report_purge_rescue(&name, &rescued, fx);
-        }
         let is_suspended = self.local.settings.tiers.is_purge_suspended;
         proposals.retain(|change| !is_suspended || !matches!(change.action, TierAction::Purge(_)));
         proposals.into_iter().for_each(|change| self.tiers.propose(change));
-    }
-
-    fn step_retractions(&mut self, now: Instant) {
-        if let Some((place, task)) = self.tiers.retractions.step(&self.image.tiers, now) {
-            self.tiers.requests.queue(Purpose::Retraction, place, task);
-        }
     }
 
     fn step_catalog(&mut self, now: Instant) {

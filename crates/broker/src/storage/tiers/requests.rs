@@ -26,7 +26,6 @@ pub(super) enum Purpose {
     Flag(Place, ObjectName),
     Purger,
     Catalog,
-    Retraction,
     /// Checks the marker.
     Probe,
 }
@@ -107,7 +106,7 @@ impl Requests {
 
     /// The same for the machine of a partition.
     pub(super) fn queue_for(&mut self, (addressee, asker): (Addressee, Asker), place: Place, task: Task) {
-        if matches!(task, Task::ReadBack(_) | Task::Replay(_) | Task::Digest(..) | Task::Copy(..)) {
+        if matches!(task, Task::ReadBack(_) | Task::Replay(_) | Task::Digest(..)) {
             self.read_backs.queue(ReadBack { addressee, asker, place, task });
         } else {
             self.queue(Purpose::Machine(addressee, asker), place, task);
@@ -263,13 +262,9 @@ impl Storage {
                 self.tiers.catalog.answered(result, now.mono);
                 self.step_catalog(now.mono);
             }
-            Some((Purpose::Retraction, ..)) => {
-                self.tiers.retractions.answered(result, now.mono);
-                self.step_retractions(now.mono);
-            }
             Some((Purpose::Purger, ..)) => {
                 self.tiers.purger.answered(result, &self.image.tiers, now.mono);
-                self.step_purger(now, fx);
+                self.step_purger(now);
                 if !is_used {
                     self.tiers.next_survey = now.mono;
                 }

@@ -1,21 +1,32 @@
-//! Objects that restored disks may have lost: those that a leader has rescued, and those of a suspended purge.
+//! Objects that restored disks may have lost: orphans, which `storage gc` lists, and those of a suspended purge.
 
-use super::salvage::{import, start, upload};
+use super::salvage::{import, objects, start, upload};
 use super::tiers::{FAST, described, only_partition};
 use crate::backups::node::{Node, Site, eventually};
 use std::path::Path;
+use std::time::Duration;
 
-/// Returns the name of the new topic.
-fn import_rescued(node: &Node<'_>, offsets: &str) -> String {
-    let finding = format!("offsets {offsets} are rescued");
-    let said = eventually(|| node.run("doctor", "").1, |said| said.contains(&finding));
-    let command = said.split_once(&finding).unwrap().1.split('`').nth(1).unwrap();
-    node.ok(&command.strip_prefix("ottla ").unwrap().replace('\'', ""));
-    node.ok("topic list").split_whitespace().find(|name| name.starts_with("t-0-rescued-")).unwrap().to_owned()
+/// Follows `doctor` to `storage gc`. Returns that command, and the records of the import that it prints.
+fn import_orphans(node: &Node<'_>, offsets: &str) -> (String, Vec<String>) {
+    let said = eventually(|| node.run("doctor", "").1, |said| said.contains("orphaned objects"));
+    let gc = said.split('`').find_map(|text| text.strip_prefix("ottla storage gc ")).unwrap();
+    let gc = format!("storage gc {}", gc.replace('\'', ""));
+    let listed = node.site.says(&gc, 0, &format!(" {offsets} "));
+    let import = listed.lines().find_map(|line| line.strip_prefix("  ottla ")).unwrap();
+    node.ok(&import.replace('\'', ""));
+    (gc, node.records(import.rsplit(' ').next().unwrap()))
+}
+
+/// Makes all objects of a store two days old.
+fn age(site: &Site, store: &str) {
+    for path in site.files(store).into_keys() {
+        let file = std::fs::File::open(path).unwrap();
+        file.set_modified(file.metadata().unwrap().modified().unwrap() - Duration::from_hours(48)).unwrap();
+    }
 }
 
 #[test]
-fn the_last_commit_survives_the_restore_of_a_disk() {
+fn the_last_commit_survives_the_restore_of_a_disk_until_gc_is_told_to_discard_it() {
     let site = Site::new();
     let node = start(&site, "");
     node.write("t", 0..1, "common");
@@ -26,31 +37,68 @@ fn the_last_commit_survives_the_restore_of_a_disk() {
     let records = node.records("t");
     node.stop();
     site.copy("data/tier/.", "snapshot/tier");
-    let node = site.start_with("snapshot", &[FAST]);
-    assert_eq!(node.records(&import_rescued(&node, "1 to 4")), records[1..]);
+    let node = site.start_with("snapshot", &[FAST, "--set log.segment.delete.delay.ms=0"]);
+    let (gc, imported) = import_orphans(&node, "1-4");
+    assert_eq!(imported, records[1..]);
+
+    site.says(&format!("{gc} --apply --discard-unverified"), 0, "1 kept, 0 deleted");
+    node.stop();
+    age(&site, "snapshot/tier");
+    let before = site.files("snapshot/tier");
+    site.says(&format!("{gc} --discard-unverified"), 0, "0 kept, 1 would be deleted");
+    site.says(&format!("{gc} --apply"), 1, "add --discard-unverified");
+    assert_eq!(site.files("snapshot/tier"), before);
+    site.says(&format!("{gc} --apply --discard-unverified"), 0, "0 kept, 1 deleted");
+    assert_eq!(site.files("snapshot/tier").len(), before.len() - 1);
+    site.says(&gc.replace(" gc ", " verify "), 0, "damage: 0");
 }
 
 #[test]
-fn an_upload_without_a_manifest_survives_the_restore_of_a_disk_and_the_deletion_of_its_topic() {
+fn gc_deletes_a_duplicate_only_from_an_intact_partition() {
     let site = Site::new();
-    let node = start(&site, "-c file.delete.delay.ms=0");
-    node.write("t", 0..1, "common");
-    upload(&site, &node, 1);
-    site.copy("data", "snapshot");
-    node.transact("t", &[Some(false), Some(true)]);
-    let (later, records) = (upload(&site, &node, 5), node.records("t"));
+    let node = start(&site, "");
+    node.write("t", 0..3, "uploaded twice");
+    let committed = upload(&site, &node, 3);
     node.stop();
-    let restored = |path: &Path| site.path("snapshot").join(path.strip_prefix(site.path("data")).unwrap());
-    std::fs::copy(&later, restored(later.as_ref())).unwrap();
-    let partition = restored(&only_partition(&site));
-    let marker = partition.parent().unwrap().with_file_name("marker");
-    std::fs::rename(&marker, site.path("marker")).unwrap();
-    let node = site.start_with("snapshot", &[FAST]);
-    node.ok("topic delete t");
-    std::fs::rename(site.path("marker"), marker).unwrap();
-    assert_eq!(node.records(&import_rescued(&node, "1 to 4")), records[1..]);
-    let count = |folder| partition.join(folder).read_dir().map_or(0, Iterator::count);
-    eventually(|| ["manifests", "objects"].map(count), |counts| *counts == [0, 0]);
+    let (orphan, hidden) = (committed.replace("/0000000001-", "/0000000000-"), site.path("hidden"));
+    std::fs::copy(&committed, &orphan).unwrap();
+    age(&site, "data/tier");
+    let gc = format!("storage gc --apply file://{}", site.path("data/tier").display());
+    for lost in [committed.clone().into(), only_partition(&site).join("manifests")] {
+        std::fs::rename::<&Path, _>(&lost, &hidden).unwrap();
+        site.says(&format!("{gc} --discard-unverified"), 4, "is left alone");
+        std::fs::rename(&hidden, lost).unwrap();
+    }
+    let report: serde_json::Value =
+        serde_json::from_str(&site.says(&format!("{gc} --output json"), 0, "")).unwrap();
+    let run = &report["orphans"][0];
+    assert!(run["status"] == "duplicate" && run["deleted"] == true && run["end"] == 3, "{report}");
+    assert_eq!(objects(&site), [committed]);
+}
+
+#[test]
+fn the_orphans_of_any_partition_are_imported() {
+    let site = Site::new();
+    let node = site.start_with("data", &[FAST]);
+    node.ok("topic create t -p 2 -c remote.storage.enable=true -c file.delete.delay.ms=0");
+    node.feed("produce t -p 1", "first\nsecond\n");
+    let is_uploaded = |end: i64| {
+        let topics: serde_json::Value =
+            serde_json::from_str(&node.ok("topic describe t --output json")).unwrap();
+        topics[0]["partitions"][1]["tier"]["end_offset"] == end
+    };
+    eventually(|| is_uploaded(2), |it| *it);
+    let is_data = |path: &Path| path.extension().is_some_and(|it| it == "data");
+    let uploads = Vec::from_iter(site.files("data/tier").into_iter().filter(|(path, _)| is_data(path)));
+    let records = node.records("t");
+    node.ok("topic alter t -c retention.ms=1 -c segment.ms=1");
+    eventually(|| uploads.iter().any(|(path, _)| path.exists()), |exists| !exists);
+    node.ok("topic alter t -c retention.ms=-1");
+    node.feed("produce t -p 1", "third\n");
+    eventually(|| is_uploaded(3), |it| *it);
+    node.stop();
+    uploads.into_iter().for_each(|(path, content)| std::fs::write(path, content).unwrap());
+    assert_eq!(import_orphans(&site.start_with("data", &[FAST]), "0-1").1, records);
 }
 
 #[test]
@@ -63,7 +111,6 @@ fn a_first_upload_without_a_manifest_is_named_and_imported() {
     node.stop();
     let partition = only_partition(&site);
     std::fs::remove_dir_all(partition.join("manifests")).unwrap();
-    std::fs::remove_file(partition.join("latest")).unwrap();
     // It gets the catalog of a cluster without that topic.
     let node = site.start_with("other", &[FAST]);
     node.ok("topic create u -p 1 -c remote.storage.enable=true");
@@ -152,7 +199,7 @@ fn an_unfinished_upload_survives_a_corrupt_batch_in_its_range() {
     node.stop();
     site.says("storage repair corrupt", 0, "t-0");
     let node = site.start_with("corrupt", &[FAST]);
-    assert_eq!(node.records(&import_rescued(&node, "0 to 2")), records);
+    assert_eq!(import_orphans(&node, "0-2").1, records);
 }
 
 #[test]
@@ -178,7 +225,7 @@ fn an_import_does_not_take_an_orphan_of_restored_disks_for_a_lost_object() {
     std::fs::create_dir(partition.join("objects")).unwrap();
     std::fs::write(orphan, content).unwrap();
     let new = site.start("new");
-    new.says(&import(&site, "t", ""), 1, "is missing");
+    new.says(&import(&site, "t", ""), 1, "a restore of the brokers' disks has lost");
 }
 
 #[test]
