@@ -50,7 +50,7 @@ const USAGE: &str = "usage: cargo xtask CHORE
                       this broker, Apache Kafka and the floor, interleaved; `cluster` are the rows of three brokers
                       each, and tools/bench/README.md has the options of `sql`; --report writes the last results to the docs
   deny [CHECK]...     cargo-deny: advisories, bans, licenses, sources
-  licences            write docs/reference/third-party.md
+  licences            write THIRD-PARTY.md
   tour [--file F] [--key-field N]
                       a real log through a broker, with consumer groups and kills; `-` is standard input
   fuzz [TARGET] [SECONDS]

@@ -14,7 +14,7 @@ const COMPLETIONS: [(&str, &str); 3] = [
     ("zsh", "share/zsh/site-functions/_ottla"),
     ("fish", "share/fish/vendor_completions.d/ottla.fish"),
 ];
-const DOCUMENTS: [&str; 3] = ["LICENSE", "docs/reference/third-party.md", "packaging/server.properties"];
+const DOCUMENTS: [&str; 3] = ["LICENSE", "THIRD-PARTY.md", "packaging/server.properties"];
 
 /// The files that were built.
 pub(crate) struct Packages {
