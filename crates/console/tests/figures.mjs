@@ -1,4 +1,4 @@
-// Measures the figures of docs/reference/benchmarks.md: `TMPDIR=/dev/shm OTTLA=…/release/ottla node figures.mjs [--topics 10000] [--replicas 1]`.
+// Measures the figures of tools/bench/results.md: `TMPDIR=/dev/shm OTTLA=…/release/ottla node figures.mjs [--topics 10000] [--replicas 1]`.
 // It is run by hand on a quiet Linux machine, and ends with exit code 1 if a figure is over its limit.
 
 import { readFileSync, readdirSync, statSync, writeFileSync } from 'node:fs';

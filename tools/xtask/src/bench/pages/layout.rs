@@ -38,7 +38,7 @@ const DISKS: Columns = Sides(&[("Ottla", "ours"), FLUSHING_KAFKA]);
 const KAFKA: Columns = Sides(&[("Ottla", "ours"), ("Kafka", "kafka")]);
 const ALONE: Columns = Sides(&[("result", "")]);
 
-/// The lines of `performance.md`: table, row, label and figures. [`TABLES`] leave these figures out.
+/// The lines of `performance.md` that its chart shows: table, row, label and figures. [`DETAILS`] leave these figures out.
 pub(super) const HEADLINES: &[(&str, &str, &str, &[&str])] = &[
     ("throughput", "produce", "produce, 1 KiB records", &["mb_per_s", "cpu_per_gb"]),
     ("throughput", "small", "produce, 100 B records", &["records_per_s"]),
@@ -83,19 +83,44 @@ pub(super) fn peers<'a>(sides: &[(&'a str, &'a str)]) -> Vec<(&'a str, &'a str)>
     }
 }
 
-/// The tables of `benchmarks.md`.
+/// The other tables of `performance.md`.
 #[rustfmt::skip]
-pub(super) const TABLES: &[Table] = &[
+pub(super) const OVERVIEW: &[Table] = &[
+    table("light-client", WINDOWS, &[
+        ("window", "", "batches of 128 KiB"), ("window-java", "", "a Java producer's requests"),
+        ("cluster-window", "", "128 KiB, three replicas"),
+    ]),
+    table("consume", KAFKA, &[("consume", "", "from the beginning"), ("consume-tail", "", "at the log end")]),
+    table("footprint", KAFKA, &[
+        ("memory", "", "one node"), ("cluster-memory", "", "one of three nodes"), ("idle", "", "idle"),
+    ]),
+    table("start", KAFKA, &[("start", "", "one node"), ("cluster-start", "", "one of three nodes")]),
+    table("failover", Figures(&[
+        ("Ottla p50", "ours, ", "p50_ms"), ("p99", "ours, ", "p99_ms"), ("max", "ours, ", "max_ms"),
+        ("samples", "ours, ", "count"),
+        ("Kafka p50", "kafka, ", "p50_ms"), ("p99", "kafka, ", "p99_ms"), ("max", "kafka, ", "max_ms"),
+        ("samples", "kafka, ", "count"),
+    ]), &[
+        ("cluster-gap", "killed", "`kill -9`, any node"), ("cluster-gap", "controller killed", "`kill -9`, controller"),
+        ("cluster-gap", "other killed", "`kill -9`, other node"), ("cluster-gap", "moved by ElectLeaders", "ElectLeaders"),
+        ("cluster-gap", "moved by SIGTERM", "SIGTERM"), ("cluster-gap", "a node came back", "a node rejoins"),
+        ("cluster-gap", "nothing happened", "no failure"),
+    ]),
+    table("nexmark", Sides(&[("Ottla", "ours"), ("Flink", "flink")]), &[("sql-nexmark", "", "20 queries")]),
+];
+
+/// The tables of `tools/bench/results.md`.
+#[rustfmt::skip]
+pub(super) const DETAILS: &[Table] = &[
     table("produce", Sides(DEFAULTS), &[
         ("produce", "", "1 KiB records"), ("small", "", "100 B records"), ("java", "", "Java client"),
         ("cluster-produce", "", "three replicas"),
     ]),
     table("windows", WINDOWS, &[
-        ("window", "", "128 KiB"), ("window-16k", "", "16 KiB, 30 in flight"), ("window-1k", "", "single records"),
+        ("window-16k", "", "16 KiB, 30 in flight"), ("window-1k", "", "single records"),
         ("window-1m", "", "1,000 KiB"), ("window-1", "", "128 KiB, one partition"),
         ("window-100", "", "128 KiB, 100 partitions"), ("window-lz4", "", "128 KiB before lz4"),
-        ("window-java", "", "six batches of 15 KiB per request"), ("window-tls", "", "128 KiB over TLS"),
-        ("cluster-window", "", "128 KiB, three replicas"), ("window-read", "", "reading the first load"),
+        ("window-tls", "", "128 KiB over TLS"), ("window-read", "", "reading the load of `window`"),
     ]),
     table("partitions", KAFKA, &[
         ("flushed-partitions", " 6", "6 partitions"), ("flushed-partitions", " 100", "100 partitions"),
@@ -109,7 +134,6 @@ pub(super) const TABLES: &[Table] = &[
         ("codecs-rule", " lz4", "lz4"), ("codecs-rule", " zstd", "zstd"),
     ]),
     table("unvalidated", KAFKA, &[("codecs", " lz4", "lz4"), ("codecs", " zstd", "zstd")]),
-    table("consume", KAFKA, &[("consume", "", "from the beginning"), ("consume-tail", "", "at the log end")]),
     table("single", KAFKA, &[("single", "", "acknowledgement")]),
     table("tail-latency", Sides(DEFAULTS), &[
         ("e2e-5000", "", "end to end, 5,000 records/s"), ("cluster-single", "", "acknowledgement, three replicas"),
@@ -130,22 +154,7 @@ pub(super) const TABLES: &[Table] = &[
         ("queue", "", "10 consumers"), ("queue-members", "", "200 consumers for a minute"),
         ("queue-memory", "", "backlog of 1 million"), ("queue-memory", " ×10", "backlog of 10 million"),
     ]),
-    table("footprint", KAFKA, &[
-        ("memory", "", "one node"), ("cluster-memory", "", "one of three nodes"), ("idle", "", "idle"),
-    ]),
     table("churn", Sides(&[("after", "ours"), ("before", "ours at first")]), &[("memory-returns", "", "churn")]),
-    table("start", KAFKA, &[("start", "", "one node"), ("cluster-start", "", "one of three nodes")]),
-    table("failover", Figures(&[
-        ("Ottla p50", "ours, ", "p50_ms"), ("p99", "ours, ", "p99_ms"), ("max", "ours, ", "max_ms"),
-        ("samples", "ours, ", "count"),
-        ("Kafka p50", "kafka, ", "p50_ms"), ("p99", "kafka, ", "p99_ms"), ("max", "kafka, ", "max_ms"),
-        ("samples", "kafka, ", "count"),
-    ]), &[
-        ("cluster-gap", "killed", "`kill -9`, any node"), ("cluster-gap", "controller killed", "`kill -9`, controller"),
-        ("cluster-gap", "other killed", "`kill -9`, other node"), ("cluster-gap", "moved by ElectLeaders", "ElectLeaders"),
-        ("cluster-gap", "moved by SIGTERM", "SIGTERM"), ("cluster-gap", "a node came back", "a node rejoins"),
-        ("cluster-gap", "nothing happened", "no failure"),
-    ]),
     table("controller", KAFKA, &[
         ("cluster-controller", ", 100 partitions", "100 partitions"),
         ("cluster-controller", ", 1,000 partitions", "1,000 partitions"),
@@ -165,7 +174,6 @@ pub(super) const TABLES: &[Table] = &[
     table("tier-bucket", Sides(&[("consumer", "ours"), ("`curl`", "curl")]), &[("tier-bucket", "", "30 ms per request")]),
     table("tier-history", Sides(&[("10 GB", "ours ×10"), ("1 GB", "ours")]), &[("tier-history", "", "three nodes")]),
     table("mirror", Sides(&[("Ottla", "ours"), ("MirrorMaker 2", "mirrormaker")]), &[("mirror", "", "1 GB")]),
-    table("nexmark", Sides(&[("Ottla", "ours"), ("Flink", "flink")]), &[("sql-nexmark", "", "20 queries")]),
     table("queries", Figures(&[
         ("Ottla, events/CPU-s", "", "events_per_cpu_s"), ("Flink, events/CPU-s", "", "flink_events_per_cpu_s"),
         ("ratio", "", "ratio"),

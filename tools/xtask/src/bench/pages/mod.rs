@@ -1,4 +1,4 @@
-//! Writes the kept results into the manual, and their goals into `tools/bench/goals.md`.
+//! Writes the kept results into the manual and `tools/bench/results.md`, and their goals into `tools/bench/goals.md`.
 //!
 //! The pages are written by hand, except between the markers of a table. Each measurement is printed once.
 
@@ -9,7 +9,7 @@ use super::report::{self, Kept, number};
 use super::rows::{self, ROWS};
 use super::series::Spread;
 use crate::shell::{root, say};
-use layout::{Better, COUNTS, Columns, DEFAULTS, HEADLINES, TABLES, Table, Workload};
+use layout::{Better, COUNTS, Columns, DEFAULTS, DETAILS, HEADLINES, OVERVIEW, Table, Workload};
 use std::collections::{BTreeMap, BTreeSet};
 
 const END: &str = "<!-- end of generated text -->";
@@ -45,11 +45,12 @@ impl Results {
             let lines = self.comparison(DEFAULTS, (row, "", label), figures);
             *headlines.entry(table).or_insert_with(|| comparison_head(DEFAULTS)) += &lines;
         }
-        let mut tables: Vec<_> = TABLES.iter().map(|table| (table.name, self.table(table))).collect();
-        tables.push(("runs", self.runs()));
+        headlines.extend(OVERVIEW.iter().map(|table| (table.name, self.table(table))));
+        let mut details: Vec<_> = DETAILS.iter().map(|table| (table.name, self.table(table))).collect();
+        details.push(("runs", self.runs()));
         Ok([
             with_tables("docs/reference/performance.md", headlines)?,
-            with_tables("docs/reference/benchmarks.md", tables)?,
+            with_tables("tools/bench/results.md", details)?,
             with_tables("tools/bench/goals.md", [("goals", self.goals())])?,
             ("docs/reference/performance.svg", chart::svg(&self.bars())),
         ])
