@@ -1,4 +1,5 @@
-//! Requests that wait instead of getting a retriable error (ADR 0006): the effect, the bounds and the order.
+//! Requests that wait instead of getting a retriable error (`docs/internals/design/requests.md`): the effect,
+//! the bounds and the order.
 
 use crate::node::request::WAIT_MAX;
 use crate::runtime::WAITING_MAX;

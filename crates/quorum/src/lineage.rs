@@ -1,4 +1,5 @@
-//! The id of a quorum that a forced recovery has made from an earlier one (ADR 0024).
+//! The id of a quorum that a forced recovery has made from an earlier one
+//! (`docs/internals/design/cluster.md`).
 //!
 //! Nodes refuse each other if the ids of their quorums differ, so a new id keeps the former members out. The new id also shows
 //! which quorum it replaces, and how much of that one's log it has:

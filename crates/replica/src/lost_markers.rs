@@ -1,4 +1,5 @@
-//! Keeps a transaction whose abort marker is lost from being committed by its producer's next marker (ADR 0054).
+//! Keeps a transaction whose abort marker is lost from being committed by its producer's next marker
+//! (`docs/internals/design/replication.md`).
 
 use crate::effects::{Effects, Event, Loss};
 use crate::role::Role;

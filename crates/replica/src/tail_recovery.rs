@@ -1,4 +1,5 @@
-//! A replica that a crash may have cost committed records copies them back before it leads (ADR 0053, rule A27).
+//! A replica that a crash may have cost committed records copies them back before it leads
+//! (`docs/internals/design/replication.md`, rule A27).
 //!
 //! It follows each of the other replicas in turn, its donors, and ends with the log of the latest leader epoch, and then the
 //! longest. Meanwhile it serves no client and no follower, so no donor truncates. It only appends: the records with which it was

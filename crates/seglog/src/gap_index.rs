@@ -1,4 +1,4 @@
-//! The base offsets of the batches beside the gaps of a segment (ADR 0052).
+//! The base offsets of the batches beside the gaps of a segment (`docs/internals/design/storage.md`).
 //!
 //! No CRC covers a base offset, and beside a gap a corrupt one can still fit its neighbours. Unlike Kafka's indexes, this one
 //! is evidence against the log (rule B46): the checksum of an entry includes its batch's CRC, and that of the trailer the

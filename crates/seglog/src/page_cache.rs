@@ -1,4 +1,4 @@
-//! Distrust of the page cache that an earlier process has left (ADR 0029).
+//! Distrust of the page cache that an earlier process has left (`docs/internals/design/storage.md`).
 //!
 //! Linux marks pages clean when their writeback fails, and reports the error once. A later process reads bytes that the device
 //! does not have, and its flushes succeed without writing them.

@@ -1,4 +1,5 @@
-//! Compares each schema format with its usual Rust library, on random schemas and records (ADR 0017).
+//! Compares each schema format with its usual Rust library, on random schemas and records
+//! (`docs/internals/design/coordinators.md`).
 
 #![cfg(test)]
 

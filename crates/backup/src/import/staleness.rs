@@ -1,4 +1,5 @@
-//! Decides whether the sources of an import prove that a partition is current (ADR 0060). A note names all others.
+//! Decides whether the sources of an import prove that a partition is current (`docs/internals/design/backup.md`).
+//! A note names all others.
 
 use super::data_dir::{DataDir, Run};
 use super::tier_report::TieredPartition;

@@ -1,4 +1,4 @@
-//! Raft messages for brokers without a controller listener ([ADR 0015](../../../../docs/internals/adr/0015-connections-between-nodes.md)).
+//! Raft messages for brokers without a controller listener (`docs/internals/design/cluster.md`).
 //!
 //! Kafka's controllers never connect to brokers, so their files may have neither the address nor the credentials for it. Such a broker
 //! keeps a request waiting at each voter, on a link of its own. The leader uses that whenever it has no link to the broker.

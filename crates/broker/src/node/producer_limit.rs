@@ -1,4 +1,4 @@
-//! The node's limit of producer ids ([ADR 0039](../../../../docs/internals/adr/0039-limits-single-out-their-client.md)).
+//! The node's limit of producer ids (`docs/internals/design/requests.md`).
 //!
 //! A partition tracks each idempotent producer for a day. At the limit, the node evicts idle producers early, and
 //! throttles the clients that keep creating ids. It never evicts an active producer, and so can exceed the limit.

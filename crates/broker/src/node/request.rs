@@ -8,7 +8,8 @@ use std::sync::Arc;
 use wire::frame::SIZE_BYTES;
 use wire::{DecodeError, EncodeError, ErrorCode, RequestHead};
 
-/// The longest that a request waits instead of getting a retriable error (ADR 0006).
+/// The longest that a request waits instead of getting a retriable error
+/// (`docs/internals/design/requests.md`).
 pub(crate) const WAIT_MAX: Span = Span::from_millis(500);
 
 /// A connection, unique within its reactor for the life of the process.

@@ -1,4 +1,4 @@
-//! Which listener of another broker carries records ([ADR 0015](../../../../docs/internals/adr/0015-connections-between-nodes.md)).
+//! Which listener of another broker carries records (`docs/internals/design/cluster.md`).
 
 use super::identity::Address;
 use cluster::Registration;

@@ -1,4 +1,4 @@
-//! Requests that wait for a view with other leaders (ADR 0006).
+//! Requests that wait for a view with other leaders (`docs/internals/design/requests.md`).
 //!
 //! - Metadata waits for new leaders of partitions whose leader has failed.
 //! - Requests wait for the topics that the controller has created for them.

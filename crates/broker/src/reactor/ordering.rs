@@ -1,4 +1,4 @@
-//! The requests of a client's connection take effect in order (ADR 0030).
+//! The requests of a client's connection take effect in order (`docs/internals/design/requests.md`).
 //!
 //! A request begins when all earlier ones are answered. Until then its frame is deferred, and the connection is not read. Nodes are
 //! exempt: a link carries the requests of many clients, and those that others wait for.

@@ -1,4 +1,4 @@
-//! Validates the compressed batches of Produce requests (ADR 0030).
+//! Validates the compressed batches of Produce requests (`docs/internals/design/requests.md`).
 //!
 //! A few kilobytes can expand to gigabytes, so the reactor decompresses only so much for one request. A job does the rest, and the
 //! connection is not read meanwhile. That bounds the jobs, and a client that closes it after `acks=0` loses nothing.

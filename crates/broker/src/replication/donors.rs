@@ -1,4 +1,5 @@
-//! Takes elected replicas from one donor to the next while they recover their tails (ADR 0053).
+//! Takes elected replicas from one donor to the next while they recover their tails
+//! (`docs/internals/design/replication.md`).
 
 use super::{Channel, Key, Replication};
 use crate::node::effects::{Effects, Level};

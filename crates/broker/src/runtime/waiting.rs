@@ -1,4 +1,5 @@
-//! Commands that wait in a shard instead of getting a retriable error, after which clients would back off (ADR 0006).
+//! Commands that wait in a shard instead of getting a retriable error, after which clients would back off
+//! (`docs/internals/design/requests.md`).
 //!
 //! A waiting command has no reply yet. It is decided again from the start, with all checks, as if the network had
 //! delayed it.

@@ -1,4 +1,5 @@
-//! The highest schema ids that the registry has assigned. The metadata has a copy, which outlives records of `_schemas` (ADR 0032).
+//! The highest schema ids that the registry has assigned. The metadata has a copy, which outlives records of `_schemas`
+//! (`docs/internals/design/coordinators.md`).
 
 use super::{ResourceKind, items};
 use crate::image::Image;

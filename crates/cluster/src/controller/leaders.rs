@@ -1,4 +1,4 @@
-//! Balances leaders by traffic ([ADR 0038](../../../../docs/internals/adr/0038-leaders-follow-traffic.md)).
+//! Balances leaders by traffic (`docs/internals/design/cluster.md`).
 //!
 //! A move reorders the replicas of a partition and elects the first, so it copies no data, keeps the racks, and
 //! agrees with later preferred elections. A broker starts to give up leaders at a larger imbalance than it stops

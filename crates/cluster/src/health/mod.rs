@@ -1,4 +1,4 @@
-//! The decisions of the health model ([ADR 0028](../../../../docs/internals/adr/0028-one-health-model.md)): which nodes
+//! The decisions of the health model (`docs/internals/design/cluster.md`): which nodes
 //! are degraded, and what that means for a partition.
 
 mod demotions;

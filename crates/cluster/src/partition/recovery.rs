@@ -1,4 +1,4 @@
-//! The state of a partition after a forced recovery of the quorum (ADR 0024).
+//! The state of a partition after a forced recovery of the quorum (`docs/internals/design/cluster.md`).
 //!
 //! All brokers are stopped then, so no partition has a leader. The replicas that may lead become eligible, and the controller
 //! elects the first of them that starts.

@@ -1,4 +1,5 @@
-//! The records that share groups deliver (KIP-932, ADR 0027). Their members are in [`crate::group`].
+//! The records that share groups deliver (KIP-932, `docs/internals/design/coordinators.md`). Their members
+//! are in [`crate::group`].
 //!
 //! A [`SharePartition`] runs at the leader of a partition. It locks records for members and takes their acknowledgements. It
 //! sends its changes to the [`StateMachine`], the share coordinator, whose log is a partition of `__share_group_state`.

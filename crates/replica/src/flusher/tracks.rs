@@ -1,4 +1,5 @@
-//! Decides which track flushes a partition, and when a track takes its next turn (ADR 0040).
+//! Decides which track flushes a partition, and when a track takes its next turn
+//! (`docs/internals/design/storage.md`).
 //!
 //! A queue is served by its own tracks, so a small append does not wait for another partition's large one. At most
 //! one turn per queue is started and has not taken its partitions yet; later partitions join that turn.

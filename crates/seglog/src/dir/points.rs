@@ -19,7 +19,8 @@ const VERSION: u32 = 1;
 /// Length and checksum of a block.
 const BLOCK_HEAD_BYTES: usize = 8;
 const ENTRY_BYTES: usize = 53;
-/// In the six epoch bits of an entry: the epoch is the end offset of the previous entry, which has the same key (ADR 0034).
+/// In the six epoch bits of an entry: the epoch is the end offset of the previous entry, which has the same key
+/// (`docs/internals/design/storage.md`).
 const WIDE_EPOCH: u8 = 63;
 /// Room kept ahead in the file, so that starts can be moved, and segments deleted, on a full disk.
 const ROOM_BYTES: u64 = 64 << 10;

@@ -1,4 +1,5 @@
-//! Tracks: the flush rounds of a directory that run side by side, and the concurrent flushes within a round (ADR 0040).
+//! Tracks: the flush rounds of a directory that run side by side, and the concurrent flushes within a round
+//! (`docs/internals/design/storage.md`).
 
 use super::LogDir;
 use crate::disk::{DiskError, DiskFile};

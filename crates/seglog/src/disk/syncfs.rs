@@ -1,4 +1,4 @@
-//! Decides where syncfs(2) can replace an fdatasync(2) of each file (ADR 0029).
+//! Decides where syncfs(2) can replace an fdatasync(2) of each file (`docs/internals/design/storage.md`).
 
 use rustix::fs;
 use std::os::fd::OwnedFd;

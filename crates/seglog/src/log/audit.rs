@@ -1,4 +1,5 @@
-//! Compares the transaction indexes with the log before a reader of committed records relies on them (rule B30, ADR 0034).
+//! Compares the transaction indexes with the log before a reader of committed records relies on them (rule B30,
+//! `docs/internals/design/storage.md`).
 //!
 //! A segment whose index was removed looks like one without aborts. So the batch headers from before the start of the process are
 //! read ahead of such readers, up to the marker of each transaction that they are about to get.

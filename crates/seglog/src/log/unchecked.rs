@@ -1,4 +1,5 @@
-//! Checks the batches of a read before they are sent (ADR 0052). Consumers accept any offsets, and many check no CRC.
+//! Checks the batches of a read before they are sent (`docs/internals/design/storage.md`). Consumers accept any
+//! offsets, and many check no CRC.
 //!
 //! The bytes pass through a window that stays in the CPU's cache, and are then sent from the file. So a response needs no
 //! memory for its records, and a cold read pays only for the CRC: the check is also its prefetch.

@@ -1,4 +1,5 @@
-//! Records a job's first commit in the metadata, which tells a lost state from that of a new job (ADR 0032).
+//! Records a job's first commit in the metadata, which tells a lost state from that of a new job
+//! (`docs/internals/design/sql.md`).
 
 use admin::Gateway;
 use broker::View;

@@ -1,4 +1,5 @@
-//! Why a change event of a table without a primary key stops a query or a job (ADR 0043).
+//! Why a change event of a table without a primary key stops a query or a job
+//! (`docs/internals/design/sql.md`).
 
 use crate::format::{Payload, Schemas};
 use crate::record::Record;

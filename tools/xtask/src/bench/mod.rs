@@ -1,7 +1,7 @@
 //! `cargo xtask bench`: this broker, Apache Kafka and the floor broker on this machine, interleaved.
 //!
 //! Results are only compared within one run: machines, and one machine at two times, differ by a factor of three. The
-//! method is described in ADR 0007; the rows and their goals are in [`rows`].
+//! method is described in `docs/internals/testing.md`; the rows and their goals are in [`rows`].
 
 mod backup;
 mod broker;

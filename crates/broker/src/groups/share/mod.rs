@@ -1,4 +1,4 @@
-//! Share groups on this node, apart from their members (ADR 0027).
+//! Share groups on this node, apart from their members (`docs/internals/design/coordinators.md`).
 //!
 //! - [`requests`]: ShareFetch and ShareAcknowledge, in their [`sessions`].
 //! - [`led`]: the share partitions of the partitions that this node leads, which [`acquiring`] and [`dead_letters`] read.

@@ -1,4 +1,4 @@
-//! The node's health monitor ([ADR 0028](../../../../../docs/internals/adr/0028-one-health-model.md)). Once a second it
+//! The node's health monitor (`docs/internals/design/cluster.md`). Once a second it
 //! measures the node, exchanges reports with the other nodes, and publishes the status and the findings. On the
 //! controller it also demotes degraded brokers.
 //!

@@ -1,4 +1,5 @@
-//! Which peers may replicate although they are not accepted as nodes with all permissions (ADR 0031).
+//! Which peers may replicate although they are not accepted as nodes with all permissions
+//! (`docs/internals/design/security.md`).
 
 use super::NodeConfig;
 use super::identities::{ANONYMOUS, NodeIdentities};

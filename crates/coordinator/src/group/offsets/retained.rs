@@ -1,4 +1,5 @@
-//! Keeps the positions of groups in deleted topics, and gives them back when a topic is restored (ADR 0032).
+//! Keeps the positions of groups in deleted topics, and gives them back when a topic is restored
+//! (`docs/internals/design/coordinators.md`).
 //!
 //! Before the tombstone, the log gets a commit of the offset −1, which means "no offset" to clients and to earlier releases.
 //! Its metadata has the real offset, and its key has the topic's id as the name, so commits in a new topic do not replace it.

@@ -1,11 +1,13 @@
-//! The journal of a directory: it makes appends to many segments durable with one flush (ADR 0026).
+//! The journal of a directory: it makes appends to many segments durable with one flush
+//! (`docs/internals/design/storage.md`).
 //!
 //! A round copies the new bytes of its segments into one block, and flushes only that. The segments are written back later. The
 //! journal is *drained* when it is full or idle: the segments are flushed, and then it gets a new stamp. After a crash, its entries
 //! are written to the segments again before any log is opened. An entry names a position in a file, so the journal is also drained
 //! before a segment that it has entries for is truncated, replaced or renamed.
 //!
-//! No round waits for a drain, or for the creation of the journal. It flushes its segments instead (ADR 0040).
+//! No round waits for a drain, or for the creation of the journal. It flushes its segments instead
+//! (`docs/internals/design/storage.md`).
 
 mod file;
 mod format;

@@ -1,4 +1,5 @@
-//! The forced recovery of a lost quorum: a stopped node becomes the only voter of a new one (ADR 0024).
+//! The forced recovery of a lost quorum: a stopped node becomes the only voter of a new one
+//! (`docs/internals/design/cluster.md`).
 
 use super::repair::Adopted;
 use super::{MetadataRepair, StoppedMetadata};
