@@ -15,7 +15,7 @@ pub enum Takes {
 /// Says once of each bug what it is.
 macro_rules! bugs {
     ($($rule:ident $takes:ident $what:literal,)*) => {
-        /// Bugs that can be planted; the names are the rule ids in `docs/internals/planted.md`.
+        /// Bugs that can be planted; the names are the rule ids in `tests/sim/planted.md`.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         #[non_exhaustive]
         pub enum Bug {

@@ -64,7 +64,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// The variable names a bug of `docs/internals/planted.md`.
+/// The variable names a bug of `tests/sim/planted.md`.
 #[expect(clippy::disallowed_methods, reason = "a test sets it")]
 fn plant_bug() {
     base::plant::arm_by_name(&std::env::var("OTTLA_PLANTED").unwrap_or_default());

@@ -101,7 +101,7 @@ impl Shared {
 }
 
 impl Job {
-    /// `bug` is one of `docs/internals/planted.md`, or empty.
+    /// `bug` is one of `tests/sim/planted.md`, or empty.
     pub(super) fn new(table: &str, query: &str, bug: &'static str) -> Self {
         let node = Node::new(&[]);
         for topic in ["t", "out", "state"] {

@@ -5,7 +5,7 @@ use super::{CaughtBy, nodes_for};
 use base::plant::Bug;
 
 /// Where the page lies, from the repository's root.
-pub(super) const PAGE_AT: &str = "docs/internals/planted.md";
+pub(super) const PAGE_AT: &str = "tests/sim/planted.md";
 
 const HEAD: &str = "# Planted bugs
 
@@ -42,7 +42,7 @@ const NOT_PLANTED: &[(&str, &str)] = &[
     ),
     (
         "A19",
-        "Records acknowledged with `acks=1` may be lost when a leader fails, so there is no [guarantee](../reference/promises.md) to break. A29 to A31 cover planned changes.",
+        "Records acknowledged with `acks=1` may be lost when a leader fails, so there is no [guarantee](../../docs/reference/promises.md) to break. A29 to A31 cover planned changes.",
     ),
     ("A21", "Nothing below `server` starts a thread; a panic in any of its threads ends the process."),
     ("E4", "`decide` gets the state that it reads as an argument and has no other (`cluster` is `no_std`)."),
