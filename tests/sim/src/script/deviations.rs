@@ -1,17 +1,19 @@
-//! The page of deviations: every difference that a script marks, with its reason.
+//! The page of deviations: each reason that the scripts give for a difference, with the APIs that it applies to.
 
-use super::file::{Block, Piece, Script};
+use super::file::{Piece, Script};
 use super::{folder, read, repository, scripts};
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
-
-/// Lines of one difference that the page shows; a script has all of them.
-const LINES_MAX: usize = 14;
 
 const HEAD: &str = "## Protocol differences by API
 
-This page is generated from `crates/broker/tests/scripts` (`UPDATE=1 cargo test --workspace --lib deviations`). The scripts also run
-against Apache Kafka 4.4.0 (those in `old_versions` against 3.9.1), and fail if a listed difference disappears. Each entry shows a
-request, the reason, and the lines in which Ottla's response (`ottla|`) differs from Kafka's (`kafka|`).
+This table is generated from the protocol scripts in `crates/broker/tests/scripts`, which have the exact requests and responses. They run against
+Ottla and against Apache Kafka 4.4.0, or 3.9.1 for versions that Kafka 4 has removed, and fail if a difference appears or disappears.
+
+<!-- Do not edit this page: run `UPDATE=1 cargo test --workspace --lib deviations`. -->
+
+| API | difference |
+|---|---|
 ";
 
 /// Where the page lies.
@@ -21,48 +23,38 @@ pub(super) fn path() -> PathBuf {
 
 /// The whole page.
 pub(super) fn page() -> Result<String, String> {
+    let mut rows: Vec<_> = reasons()?.into_iter().map(|(why, apis)| (Vec::from_iter(apis), why)).collect();
+    rows.sort();
     let mut text = format!("{}\n{HEAD}", read(&folder().join("summary.md"))?);
-    let mut last_api = String::new();
-    for path in scripts(&[folder()])? {
-        let shown = path.strip_prefix(folder()).unwrap_or(&path).display().to_string();
-        let api = shown.split('/').next().unwrap_or_default().replace('_', " ");
-        let script = Script::parse(&read(&path)?).map_err(|error| format!("{shown}: {error}"))?;
-        for block in script.blocks.iter().filter(|block| block.is_different()) {
-            if api != last_api {
-                text.push_str(&format!("\n### {api}\n"));
-                last_api.clone_from(&api);
-            }
-            text.push_str(&section(block, &shown));
-        }
+    for (apis, why) in rows {
+        text.push_str(&format!("| {} | {why} |\n", apis.join(", ")));
     }
     text.push('\n');
     text.push_str(&read(&folder().join("unscripted.md"))?);
     Ok(text)
 }
 
-fn section(block: &Block, script: &str) -> String {
-    let mut text = format!("\n`{script}`\n\n```text\n");
-    for command in block.commands() {
-        text.push_str(&command);
-        text.push('\n');
-    }
-    text.push_str("```\n");
-    let mut lines = Vec::new();
-    for (at, piece) in block.outcome.iter().enumerate() {
-        let Piece::Differ { ottla, kafka, why } = piece else { continue };
-        lines.extend(ottla.iter().map(|line| format!("ottla| {line}")));
-        lines.extend(kafka.iter().map(|line| format!("kafka| {line}")));
-        if block.next_reason(at) != Some(why) {
-            text.push_str(&format!("\n{why}\n\n```text\n{}\n```\n", shortened(&lines)));
-            lines.clear();
+/// The distinct reasons of all scripts, each with the APIs whose responses differ for it.
+fn reasons() -> Result<BTreeMap<String, BTreeSet<String>>, String> {
+    let mut reasons: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    for path in scripts(&[folder()])? {
+        let script = Script::parse(&read(&path)?).map_err(|error| format!("{}: {error}", path.display()))?;
+        for block in &script.blocks {
+            let commands = block.commands();
+            for piece in &block.outcome {
+                let Piece::Differ { ottla, why, .. } = piece else { continue };
+                // The result of a probe names its API. Any other response belongs to the block's first request.
+                let api = ottla.iter().chain(&commands).find_map(|line| api_of(line)).unwrap_or("other");
+                reasons.entry(why.clone()).or_default().insert(api.to_owned());
+            }
         }
     }
-    text
+    Ok(reasons)
 }
 
-fn shortened(lines: &[String]) -> String {
-    if lines.len() <= LINES_MAX {
-        return lines.join("\n");
-    }
-    format!("{}\n… {} more lines", lines[..LINES_MAX].join("\n"), lines.len() - LINES_MAX)
+/// The API in a line such as `a: Fetch v12 {…}`.
+fn api_of(line: &str) -> Option<&str> {
+    let mut words = line.split_whitespace().skip(1);
+    let (api, version) = (words.next()?, words.next()?.strip_prefix('v')?);
+    version.starts_with(|first: char| first.is_ascii_digit()).then_some(api)
 }

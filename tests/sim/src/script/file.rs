@@ -119,14 +119,8 @@ impl Block {
         lines.join("\n")
     }
 
-    /// True if Kafka's output differs.
-    #[cfg(test)]
-    pub(super) fn is_different(&self) -> bool {
-        self.outcome.iter().any(|piece| matches!(piece, Piece::Differ { .. }))
-    }
-
     /// The reason of the next difference after one.
-    pub(super) fn next_reason(&self, at: usize) -> Option<&String> {
+    fn next_reason(&self, at: usize) -> Option<&String> {
         self.outcome[at + 1..].iter().find_map(|piece| match piece {
             Piece::Differ { why, .. } => Some(why),
             Piece::Both(_) => None,
