@@ -12,6 +12,8 @@ mod gateway;
 mod groups;
 mod metadata;
 mod node;
+#[cfg(test)]
+mod node_tests;
 mod peer;
 mod protocol;
 mod reactor;
@@ -19,8 +21,6 @@ mod replication;
 mod runtime;
 mod schemas;
 mod session;
-#[cfg(test)]
-mod settings_tests;
 mod storage;
 #[cfg(test)]
 mod test_cluster;

@@ -1,14 +1,14 @@
 //! The machine of one replica of a tiered partition, in one leader epoch.
 
-use crate::action::{Action, Asker, Built, Inspection, Outbox};
-use crate::compaction_step::CompactionDone;
-use crate::failure::{Failure, FailureKind};
-use crate::keeper::{Goal, Keeper};
-use crate::names::Place;
-use crate::request::{Answer, Task};
-use crate::settler::Settler;
-use crate::situation::{Facts, Situation};
-use crate::writer::{Rebuild, Writer};
+use crate::format::names::Place;
+use crate::local::retention::{Goal, Keeper};
+use crate::read::outcomes::Settler;
+use crate::step::action::{Action, Asker, Built, Inspection, Outbox};
+use crate::step::compaction::CompactionDone;
+use crate::step::context::{Facts, Situation};
+use crate::store::failure::{Failure, FailureKind};
+use crate::store::request::{Answer, Task};
+use crate::write::{Rebuild, Writer};
 use base::{Instant, LeaderEpoch, Rng, Span};
 use cluster::tier::{CheckAge, Coverage, ObjectName};
 

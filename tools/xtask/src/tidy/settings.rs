@@ -4,7 +4,7 @@ use super::{read, sources};
 use crate::shell::root;
 
 /// Folders whose tables have rows of the form `case("KEY KEY", …)`.
-const TABLES: [&str; 2] = ["crates/broker/src/settings_tests", "crates/cli/tests/secure/settings"];
+const TABLES: [&str; 2] = ["crates/broker/src/node_tests", "crates/cli/tests/secure/settings"];
 
 /// Keys whose effect another test shows: the keys, the file, and the function.
 #[rustfmt::skip] // one row per test
@@ -21,8 +21,8 @@ const NAMED: &[(&str, &str, &str)] = &[
     ("max.connections.per.ip", "crates/server/src/admission.rs", "bounds_hold_and_are_given_back"),
     ("ottla.audit.topic.enable", "crates/broker/src/schemas/tests.rs", "the_audit_log_goes_to_a_topic_that_clients_cannot_write"),
     ("ottla.console", "crates/cli/tests/console.rs", "a_setting_restricts_the_console"),
-    ("ottla.degraded", "crates/broker/src/settings_tests/health.rs", "a_degraded_broker_stays_out_of_the_isr_until_it_is_needed_or_has_recovered"),
-    ("ottla.demoted", "crates/broker/src/settings_tests/health.rs", "a_demoted_broker_leads_only_as_the_last_in_sync_replica"),
+    ("ottla.degraded", "crates/broker/src/node_tests/health.rs", "a_degraded_broker_stays_out_of_the_isr_until_it_is_needed_or_has_recovered"),
+    ("ottla.demoted", "crates/broker/src/node_tests/health.rs", "a_demoted_broker_leads_only_as_the_last_in_sync_replica"),
     ("ottla.http.ingest.enable", "crates/cli/tests/with_worker/http.rs", "posting_needs_a_login_and_a_permission_unless_it_is_enabled_for_all"),
     ("ottla.http.ingest.origins", "crates/cli/tests/with_worker/http.rs", "posted_json_becomes_records"),
     ("ottla.schema.registry.used.ids", "crates/broker/src/schemas/tests.rs", "no_id_is_assigned_again_after_the_topic_is_deleted_and_reads_do_not_create_it"),
@@ -30,7 +30,7 @@ const NAMED: &[(&str, &str, &str)] = &[
     ("ottla.sql.allowed.targets", "crates/cli/tests/with_worker/connectors.rs", "a_connector_reaches_only_allowed_targets_and_keeps_its_secrets"),
     ("ottla.sql.memory.bytes ottla.sql.query.timeout.ms", "crates/cli/tests/with_worker/http.rs", "a_posted_script_is_limited_in_time_and_memory"),
     ("ottla.sql.state.bytes.max ottla.sql.workers.max", "crates/cli/tests/with_worker/jobs.rs", "jobs_are_limited_in_number_and_state"),
-    ("ottla.state.protection.enable", "crates/broker/src/settings_tests/protection.rs", "own_state_is_destroyed_only_on_purpose"),
+    ("ottla.state.protection.enable", "crates/broker/src/node_tests/protection.rs", "own_state_is_destroyed_only_on_purpose"),
     ("ottla.metadata.snapshot.entries", "crates/broker/src/metadata/tests.rs", "a_member_that_is_far_behind_takes_over_a_snapshot"),
     ("ottla.mirror.adopting ottla.mirror.origins", "crates/cli/tests/mirrors/links.rs", "links_with_prefixes_do_not_loop_and_empty_topics_become_mirrors"),
     ("ottla.mirror.fence", "crates/cluster/src/controller/mirrors.rs", "a_delayed_request_does_not_resume_a_source_topic"),
@@ -40,13 +40,13 @@ const NAMED: &[(&str, &str, &str)] = &[
     ("ottla.mirror.cuts", "crates/broker/src/api/tests/copies.rs", "records_that_the_other_cluster_never_had_are_removed_once"),
     ("ottla.mirror.link ottla.mirror.state", "crates/broker/src/api/tests/copies.rs", "clients_write_to_a_copy_only_after_its_promotion"),
     ("ottla.mirror.source.id ottla.mirror.source.topic", "crates/cli/tests/mirrors/links.rs", "a_mirror_keeps_its_records_when_its_source_is_recreated"),
-    ("ottla.unregister.when.stopped", "crates/broker/src/settings_tests/nodes.rs", "a_broker_that_is_marked_for_removal_is_unregistered_once_it_stops"),
+    ("ottla.unregister.when.stopped", "crates/broker/src/node_tests/nodes.rs", "a_broker_that_is_marked_for_removal_is_unregistered_once_it_stops"),
     ("ottla.store.access.key.id ottla.store.endpoint ottla.store.region ottla.store.secret.access.key", "crates/cli/tests/backups/tiers.rs", "a_bucket_serves_old_records_and_survives_its_cluster"),
     ("ottla.store.ca.file", "crates/cli/tests/startup.rs", "a_store_that_lacks_a_ca_or_a_supported_identity_names_what_works"),
     ("ottla.store.instance.credentials", "crates/cli/tests/backups/tiers.rs", "a_node_asks_for_instance_credentials_only_if_it_may"),
     ("process.roles", "crates/broker/src/metadata/tests.rs", "controllers_and_brokers_may_be_nodes_of_their_own"),
     ("replica.selector.class", "crates/broker/src/replication/failover.rs", "a_consumer_reads_committed_records_from_the_replica_in_its_rack"),
-    ("sasl.jaas.config", "crates/broker/src/settings_tests/security.rs", "each_setting_takes_effect"),
+    ("sasl.jaas.config", "crates/broker/src/node_tests/security.rs", "each_setting_takes_effect"),
     ("sasl.kerberos.principal.to.local.rules", "tools/xtask/src/test/clients/secure/kerberos.rs", "check"),
 ];
 

@@ -1,4 +1,4 @@
-//! Shows the effect of the settings of sockets, files and HTTP on real nodes, as `crates/broker/src/settings_tests` does for the others.
+//! Shows the effect of the settings of sockets, files and HTTP on real nodes, as `crates/broker/src/node_tests` does for the others.
 
 #![expect(clippy::disallowed_methods, reason = "real processes run in real time")]
 
