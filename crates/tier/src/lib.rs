@@ -23,8 +23,8 @@ pub use format::garbage_list::GarbageList;
 pub use format::lineage::{may_follow, reused_terms};
 pub use format::manifest::{Description, Entry, Manifest, Tail};
 pub use format::names::{
-    CATALOG, MARKER, Place, cluster_folder, data_objects, is_mutable, parse_data_path, parse_manifest_path,
-    parse_object_path, parse_tier_folder, tier_folder,
+    CATALOG, MARKER, TierPartition, cluster_folder, data_objects, is_mutable, parse_data_path,
+    parse_manifest_path, parse_object_path, parse_tier_folder, tier_folder,
 };
 pub use format::object::{Block, Downloaded, Footer, Object};
 pub use format::replay::{Replay, Replayed, cover};
@@ -36,9 +36,9 @@ pub use partition::Partition;
 pub use read::cache::{Cache, Stop};
 pub use read::lookup::{Found, Lookup, block_times, retry_failed_reads};
 pub use read::outcomes::read_outcomes;
-pub use step::action::{Action, Asker, Built, Inspection, Outcome, UploadPlan};
+pub use step::action::{Action, Built, Inspection, Outcome, Requester, UploadPlan};
 pub use step::compaction::{CompactionDone, CompactionStep};
-pub use step::context::{Facts, Settings, Situation, Sizes};
+pub use step::context::{Facts, Settings, Sizes, StepContext};
 pub use store::failure::{Failure, FailureKind};
 pub use store::memory::MemoryStore;
 pub use store::request::{Answer, Operation, Request, Response, Task};

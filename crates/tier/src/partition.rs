@@ -1,11 +1,11 @@
 //! The machine of one replica of a tiered partition, in one leader epoch.
 
-use crate::format::names::Place;
-use crate::local::retention::{Goal, Keeper};
-use crate::read::outcomes::Settler;
-use crate::step::action::{Action, Asker, Built, Inspection, Outbox};
+use crate::format::names::TierPartition;
+use crate::local::retention::{Goal, LocalRetention};
+use crate::read::outcomes::TransactionOutcomeLookup;
+use crate::step::action::{Action, Built, Inspection, Outbox, Requester};
 use crate::step::compaction::CompactionDone;
-use crate::step::context::{Facts, Situation};
+use crate::step::context::{Facts, StepContext};
 use crate::store::failure::{Failure, FailureKind};
 use crate::store::request::{Answer, Task};
 use crate::write::{Rebuild, Writer};
@@ -15,46 +15,46 @@ use cluster::tier::{CheckAge, Coverage, ObjectName};
 /// The machine.
 #[derive(Debug)]
 pub struct Partition {
-    keeper: Keeper,
-    settler: Settler,
+    retention: LocalRetention,
+    outcome_lookup: TransactionOutcomeLookup,
     writer: Option<Box<Writer>>,
 }
 
 impl Partition {
     /// `leads_in` is the epoch in which the metadata make this replica the leader.
     #[must_use]
-    pub fn new(place: Place, leads_in: Option<LeaderEpoch>, rng: &mut Rng) -> Self {
+    pub fn new(place: TierPartition, leads_in: Option<LeaderEpoch>, rng: &mut Rng) -> Self {
         Self {
-            keeper: Keeper::default(),
-            settler: Settler::default(),
+            retention: LocalRetention::default(),
+            outcome_lookup: TransactionOutcomeLookup::default(),
             writer: leads_in.map(|epoch| Box::new(Writer::new(place, epoch, rng.next_u64()))),
         }
     }
 
     /// Does what is due.
-    pub fn step(&mut self, situation: &Situation<'_>) -> Vec<Action> {
+    pub fn step(&mut self, cx: &StepContext<'_>) -> Vec<Action> {
         let mut actions = Vec::new();
-        self.keeper.step(&Goal::of(situation), situation.now.mono, &mut Outbox(&mut actions));
-        self.settler.step(situation, &mut Outbox(&mut actions));
+        self.retention.step(&Goal::of(cx), cx.now.mono, &mut Outbox(&mut actions));
+        self.outcome_lookup.step(cx, &mut Outbox(&mut actions));
         if let Some(writer) = &mut self.writer {
-            writer.reuploads.of_keeper.clone_from(&self.keeper.line.failure);
-            writer.step(situation, &mut Outbox(&mut actions));
+            writer.reuploads.of_retention.clone_from(&self.retention.request.failure);
+            writer.step(cx, &mut Outbox(&mut actions));
         }
         actions
     }
 
     /// A request has ended.
-    pub fn answered(&mut self, asker: Asker, result: Result<Answer, Failure>, now: Instant) {
-        match (asker, &mut self.writer) {
-            (Asker::Keeper, _) => {
+    pub fn answered(&mut self, requester: Requester, result: Result<Answer, Failure>, now: Instant) {
+        match (requester, &mut self.writer) {
+            (Requester::LocalRetention, _) => {
                 // A sweep confirms the loss of the manifest, which the leader then writes again.
                 if result.as_ref().is_err_and(|failure| failure.is_loss() && failure.offsets.is_none()) {
                     self.suspect_store();
                 }
-                self.keeper.answered(result, now);
+                self.retention.answered(result, now);
             }
-            (Asker::Settler, _) => self.settler.answered(result, now),
-            (_, Some(writer)) => writer.answered(asker, result, now),
+            (Requester::OutcomeLookup, _) => self.outcome_lookup.answered(result, now),
+            (_, Some(writer)) => writer.answered(requester, result, now),
             (_, None) => {}
         }
     }
@@ -80,12 +80,12 @@ impl Partition {
 
     /// Local records have been deleted, or the log has started over.
     pub fn kept(&mut self, result: Result<(), Failure>, now: Instant) {
-        self.keeper.kept(result, now);
+        self.retention.kept(result, now);
     }
 
     /// Lost markers have been written.
     pub fn settled(&mut self, result: Result<(), Failure>, now: Instant) {
-        self.settler.settled(result, now);
+        self.outcome_lookup.settled(result, now);
     }
 
     /// The store may have lost objects, which the leader has to find out.
@@ -141,15 +141,17 @@ impl Partition {
         self.writer.as_ref()?.scrubber.running_for(now)
     }
 
-    /// Its next request, for [`Asker::Scrubber`].
+    /// Its next request, for [`Requester::Scrubber`].
     pub fn next_scrub(&mut self, now: Instant) -> Option<Task> {
         self.writer.as_mut()?.next_scrub(now)
     }
 
     /// The data objects that it cannot read or replace, and that may have no flag yet.
     pub fn suspects<'a>(&'a self, facts: &'a Facts) -> impl Iterator<Item = ObjectName> {
-        let lines = [&self.keeper.line].into_iter().chain(self.writer.as_ref().map(|it| &it.cleaner.line));
-        let corrupt = lines.flat_map(|line| &line.failure).filter_map(|it| Some((it.corrupt_data()?, it)));
+        let requests =
+            [&self.retention.request].into_iter().chain(self.writer.as_ref().map(|it| &it.cleaner.request));
+        let corrupt =
+            requests.flat_map(|request| &request.failure).filter_map(|it| Some((it.corrupt_data()?, it)));
         (corrupt.chain(self.writer.iter().flat_map(|writer| writer.collector.suspects.unflagged())))
             .filter(|(_, failure)| {
                 failure.kind != FailureKind::NoMarker && !self.will_replace(failure, facts)
@@ -177,11 +179,11 @@ impl Partition {
 
     /// What fails at present.
     pub fn failures<'a>(&'a self, facts: &'a Facts) -> impl Iterator<Item = &'a Failure> {
-        self.keeper
-            .line
+        self.retention
+            .request
             .failure
             .iter()
-            .chain(&self.settler.line.failure)
+            .chain(&self.outcome_lookup.request.failure)
             .chain(self.writer.iter().flat_map(|writer| writer.failures(facts)))
             .filter(|failure| failure.lost_data().is_none_or(|(_, offsets)| offsets.end > facts.log_start))
     }

@@ -2,7 +2,7 @@
 
 use base::{Span, Timestamp};
 use std::collections::BTreeMap;
-use tier::{Catalog, CatalogWriter, Commit, Manifest, Place};
+use tier::{Catalog, CatalogWriter, Commit, Manifest, TierPartition};
 
 /// Added to the pause of the catalog's writer, for a failover of that broker and for slow requests.
 const MARGIN: Span = Span::from_secs(10);
@@ -13,7 +13,7 @@ const SPREAD_MAX: Span = Span::from_secs(60);
 #[derive(Clone, Debug, Default)]
 pub(super) struct Commits {
     /// `None` without a catalog that records them.
-    all: Option<BTreeMap<Place, Commit>>,
+    all: Option<BTreeMap<TierPartition, Commit>>,
     read_at: Timestamp,
 }
 
@@ -32,12 +32,12 @@ impl Commits {
         Self { all: catalog.and_then(|it| it.commits).map(BTreeMap::from_iter), read_at }
     }
 
-    pub(super) fn get(&self, place: Place) -> Option<Commit> {
+    pub(super) fn get(&self, place: TierPartition) -> Option<Commit> {
         self.all.as_ref()?.get(&place).copied()
     }
 
     /// Takes the newest manifest of a partition.
-    pub(super) fn lacking(&self, place: Place, manifest: &Manifest) -> Option<Uncataloged> {
+    pub(super) fn lacking(&self, place: TierPartition, manifest: &Manifest) -> Option<Uncataloged> {
         let is_old = self.read_at.since(manifest.written_at) > self.pause() + MARGIN;
         (is_old && manifest.name > Some(self.get(place)?.manifest))
             .then(|| (manifest.written_at, format!("{}-{}", manifest.description.topic, place.partition)))
@@ -70,7 +70,8 @@ mod tests {
     /// Each manifest is given by its generation and its age in seconds. The catalog has generation 1.
     fn is_damage(manifests: &[(u64, i64)]) -> Option<bool> {
         let name = |generation| ManifestName { name: ObjectName::default(), generation };
-        let places = (0..3).map(|index| Place { partition: PartitionIndex(index), ..Place::NONE });
+        let places =
+            (0..3).map(|index| TierPartition { partition: PartitionIndex(index), ..TierPartition::NONE });
         let commit = Commit { manifest: name(1), start: EndOffset::ZERO, end: EndOffset(1) };
         let commits = Some(places.clone().map(|place| (place, commit)).collect());
         let commits = Commits::new(Some(Catalog { commits, ..Catalog::default() }), Timestamp(1_000_000));

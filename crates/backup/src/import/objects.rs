@@ -13,7 +13,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 use store::Store;
-use tier::{Answer, Commit, Entry, Failure, Manifest, Place, Request, Task, parse_manifest_path};
+use tier::{Answer, Commit, Entry, Failure, Manifest, Request, Task, TierPartition, parse_manifest_path};
 
 /// A running upload writes its next object or its manifest within this time.
 const UPLOAD_PAUSE_MAX: Duration = Duration::from_secs(60);
@@ -23,7 +23,7 @@ pub(super) const POLL_EVERY: Duration = Duration::from_secs(1);
 pub(super) struct Objects<'a> {
     pub(super) store: &'a Store,
     pub(super) cluster: &'a Arc<str>,
-    pub(super) place: Place,
+    pub(super) place: TierPartition,
     pub(super) clock: fn() -> Timestamp,
     /// The only data objects that count, in an import of orphans.
     pub(super) only: Option<&'a [ObjectName]>,

@@ -13,7 +13,9 @@ use cluster::tier::ObjectName;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
-use tier::{Answer, DuplicateCheck, FailureKind, Manifest, Place, Task, Verdict, parse_manifest_path};
+use tier::{
+    Answer, DuplicateCheck, FailureKind, Manifest, Task, TierPartition, Verdict, parse_manifest_path,
+};
 
 /// A running cluster may still be checking a younger orphan, or rebuilding a manifest with it.
 const AGE_MIN: Span = Span::from_secs(24 * 3_600);
@@ -41,7 +43,7 @@ pub struct OrphanRun {
     /// What may become of them.
     pub status: OrphanStatus,
     /// The tier and the partition.
-    pub place: Place,
+    pub place: TierPartition,
     /// The objects, by offset.
     pub names: Vec<ObjectName>,
 }
@@ -162,7 +164,7 @@ impl Tiers {
     /// # Errors
     /// If the store fails.
     pub async fn orphans(&self) -> Outcome<Orphans> {
-        let of_partition = async |place: Place| {
+        let of_partition = async |place: TierPartition| {
             let (objects, commit) = (self.objects(place), self.commits.get(place).map(|it| it.manifest));
             let cause = match objects.folder().await? {
                 Ok(None) => return Ok(Ok(Vec::new())),
@@ -215,7 +217,7 @@ impl Tiers {
     pub(super) async fn orphan_run(&self, id: &str) -> Outcome<OrphanRun> {
         let partition = id.split('/').next().and_then(|index| index.parse().ok()).map(base::PartitionIndex);
         if let Some((tier, partition)) = self.only.zip(partition) {
-            let objects = self.objects(Place { tier, partition });
+            let objects = self.objects(TierPartition { tier, partition });
             if let Ok(Some(folder)) = objects.folder().await?
                 && let Some(run) = objects.runs(&folder).await?.into_iter().find(|run| run.id() == id)
             {

@@ -8,7 +8,7 @@ use base::PartitionIndex;
 use cluster::tier::{ManifestName, TierId};
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use tier::Place;
+use tier::TierPartition;
 
 /// A partition as its newest manifest describes it.
 #[derive(Clone, Debug)]
@@ -43,8 +43,8 @@ pub struct TieredPartition {
 }
 
 impl TieredPartition {
-    pub(super) const fn place(&self) -> Place {
-        Place { tier: self.tier, partition: PartitionIndex(self.index) }
+    pub(super) const fn place(&self) -> TierPartition {
+        TierPartition { tier: self.tier, partition: PartitionIndex(self.index) }
     }
 
     /// Whether directories or later objects may give an import another end.
@@ -68,7 +68,7 @@ pub struct TierReport {
     /// Of one partition: the topic in its manifest, selected or not.
     pub(super) topic: Option<String>,
     /// Of one partition: it has data objects, and neither a manifest nor records according to the catalog.
-    pub(super) uncommitted: Option<Place>,
+    pub(super) uncommitted: Option<TierPartition>,
 }
 
 impl TierReport {

@@ -18,7 +18,7 @@ use cluster::tier::{ObjectName, TierId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use store::Store;
-use tier::{Answer, Catalog, Failure, Place, Task, parse_tier_folder};
+use tier::{Answer, Catalog, Failure, Task, TierPartition, parse_tier_folder};
 
 /// How often a partition is read again if its cluster replaces the manifest meanwhile.
 const ATTEMPTS: usize = 3;
@@ -46,7 +46,7 @@ pub struct Tiers {
     /// The log start offsets that its cluster has now, by topic and partition.
     starts: BTreeMap<(String, i32), EndOffset>,
     /// Those in the metadata of the directories.
-    stored_starts: BTreeMap<Place, EndOffset>,
+    stored_starts: BTreeMap<TierPartition, EndOffset>,
     /// The last failbacks that it or a directory knows of.
     cuts: BTreeMap<(String, i32), Cut>,
     pub(super) commits: Commits,
@@ -183,7 +183,7 @@ impl Tiers {
             return Ok(report);
         }
         let (expected, places) = (self.cataloged(selection).await?, self.places().await?);
-        let read = async |place: Place| {
+        let read = async |place: TierPartition| {
             let is_expected = expected.as_ref().is_none_or(|expected| expected.contains_key(&place));
             let mut report = self.settled((place, is_expected), selection, progress).await?;
             let lacks_manifest = report.partitions.is_empty() && !report.damage.is_empty();
@@ -247,7 +247,7 @@ impl Tiers {
                 "the loss of a partition or of its last commits would not be noticed. The cluster writes it again within an hour",
             ),
         ] {
-            if self.ask(Place::NONE, task).await?.is_err() {
+            if self.ask(TierPartition::NONE, task).await?.is_err() {
                 damage.push(format!("{self}/{name} is missing or corrupt, so {effect}"));
             }
         }
@@ -255,12 +255,12 @@ impl Tiers {
     }
 
     async fn catalog(&self) -> Outcome<Option<Catalog>> {
-        let answer = self.ask(Place::NONE, Task::ReadCatalog).await?;
+        let answer = self.ask(TierPartition::NONE, Task::ReadCatalog).await?;
         Ok(if let Ok(Answer::Catalog(catalog)) = answer { Some(catalog) } else { None })
     }
 
     /// The selected partitions that have records according to the catalog, with their topics. `None` without a catalog.
-    async fn cataloged(&self, selection: &Selection) -> Outcome<Option<BTreeMap<Place, String>>> {
+    async fn cataloged(&self, selection: &Selection) -> Outcome<Option<BTreeMap<TierPartition, String>>> {
         let Some(catalog) = self.catalog().await? else { return Ok(None) };
         let selected = catalog.tiers.iter().filter(|entry| {
             self.only.is_none_or(|only| only == entry.tier) && selection.has_topic(&entry.topic)
@@ -272,8 +272,8 @@ impl Tiers {
     /// Those of them that have no folder, in words.
     async fn lost(
         &self,
-        mut expected: BTreeMap<Place, String>,
-        found: &BTreeSet<Place>,
+        mut expected: BTreeMap<TierPartition, String>,
+        found: &BTreeSet<TierPartition>,
         selection: &Selection,
     ) -> Outcome<Vec<String>> {
         found.iter().for_each(|place| drop(expected.remove(place)));
@@ -282,7 +282,7 @@ impl Tiers {
             let later = self.cataloged(selection).await?;
             expected.retain(|place, _| later.as_ref().is_none_or(|later| later.contains_key(place)));
         }
-        let text = |(place, topic): (Place, String)| {
+        let text = |(place, topic): (TierPartition, String)| {
             format!(
                 "{topic}-{}: {self}/{} is missing, with all records of the partition",
                 place.partition,
@@ -292,7 +292,7 @@ impl Tiers {
         Ok(expected.into_iter().map(text).collect())
     }
 
-    pub(super) async fn places(&self) -> Outcome<BTreeSet<Place>> {
+    pub(super) async fn places(&self) -> Outcome<BTreeSet<TierPartition>> {
         let cluster = self.store.folder(&self.cluster)?;
         let tiers = cluster.folders().await?.into_iter();
         let tiers = tiers.filter_map(|name| Some((parse_tier_folder(&name)?, name)));
@@ -300,8 +300,9 @@ impl Tiers {
             tiers.filter(|(tier, _)| self.only.is_none_or(|only| only == *tier)),
             async |(tier, name)| {
                 let folders = cluster.folder(&name)?.folders().await?;
-                let place =
-                    |name: &String| Some(Place { tier, partition: PartitionIndex(name.parse().ok()?) });
+                let place = |name: &String| {
+                    Some(TierPartition { tier, partition: PartitionIndex(name.parse().ok()?) })
+                };
                 Ok(folders.iter().filter_map(place).collect::<Vec<_>>())
             },
         );
@@ -317,19 +318,19 @@ impl Tiers {
         format!("{self}/{}", tier::tier_folder(tier))
     }
 
-    pub(super) fn objects(&self, place: Place) -> Objects<'_> {
+    pub(super) fn objects(&self, place: TierPartition) -> Objects<'_> {
         let only = self.orphans.as_ref().map(|run| &run.names[..]);
         Objects { store: &self.store, cluster: &self.cluster, place, clock: self.clock, only }
     }
 
-    async fn ask(&self, place: Place, task: Task) -> Outcome<Result<Answer, Failure>> {
+    async fn ask(&self, place: TierPartition, task: Task) -> Outcome<Result<Answer, Failure>> {
         self.objects(place).ask(task).await
     }
 
     /// A running cluster deletes what a later manifest no longer lists, which is not damage.
     async fn settled(
         &self,
-        (place, is_expected): (Place, bool),
+        (place, is_expected): (TierPartition, bool),
         selection: &Selection,
         progress: &dyn Fn(Progress),
     ) -> Outcome<TierReport> {
@@ -387,7 +388,7 @@ impl Tiers {
     /// Adds what a partition without a manifest has.
     pub(super) async fn salvage(
         &self,
-        (place, topic): (Place, &str),
+        (place, topic): (TierPartition, &str),
         report: &mut TierReport,
         progress: &dyn Fn(Progress),
     ) -> Outcome {
@@ -407,7 +408,7 @@ impl Tiers {
     /// Also returns the manifest with what the objects, the directories and the cluster add to it.
     async fn inventory(
         &self,
-        place: Place,
+        place: TierPartition,
         mut history: tier::Manifest,
         given: &[ReplicaFiles],
         corrupt: &BTreeSet<ObjectName>,
@@ -453,7 +454,7 @@ impl Tiers {
     /// An import that meets corrupt objects reads the partition again, with orphans in their place.
     async fn scan(
         &self,
-        place: Place,
+        place: TierPartition,
         manifest: Arc<tier::Manifest>,
         progress: &dyn Fn(Progress),
     ) -> Outcome<TierReport> {
@@ -467,7 +468,7 @@ impl Tiers {
 
     async fn scan_once(
         &self,
-        place: Place,
+        place: TierPartition,
         manifest: Arc<tier::Manifest>,
         corrupt: &mut BTreeSet<ObjectName>,
         progress: &dyn Fn(Progress),
@@ -541,6 +542,6 @@ impl Tiers {
 /// The URL of the cluster's folder.
 impl std::fmt::Display for Tiers {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        self.objects(Place::NONE).fmt(f)
+        self.objects(TierPartition::NONE).fmt(f)
     }
 }

@@ -236,7 +236,7 @@ impl Metadata {
         let is_opening = matches!(self.lifecycle.phase, Phase::Registered(_)) && self.handover.is_opening();
         let replayed = if is_opening { 0 } else { self.committed.index };
         let caught_up = i64::try_from(replayed).is_ok_and(|index| index >= epoch);
-        // A new controller may hold back a registration until it has heard from a serving broker (ADR 0056).
+        // A new controller may hold back a registration until it has heard from a serving broker.
         let is_new = self.quorum.leader().is_some() && self.quorum.term() != self.lifecycle.heartbeat_term;
         if now.mono < self.lifecycle.next_heartbeat && !(is_fenced && caught_up) && !is_new {
             return fx.wake(self.lifecycle.next_heartbeat);

@@ -412,7 +412,7 @@ impl Target<'_> {
 
     fn set_tiers(&self, replica: &Arc<Replica>, now: Now, fx: &mut Effects) {
         let (tiers, topic, partition) = (&self.image.tiers, replica.topic, replica.index);
-        let place = tiers.active(topic).map(|tier| tier::Place { tier: tier.id, partition });
+        let place = tiers.active(topic).map(|tier| tier::TierPartition { tier: tier.id, partition });
         let state = TierState {
             place,
             point: place.and_then(|place| tiers.point(place.tier, partition)).copied(),

@@ -145,9 +145,9 @@ fn a_partition_that_listings_omit_is_not_skipped() {
 
 /// The tier end of the only partition, according to the catalog.
 fn cataloged_end(site: &Site) -> Option<i64> {
-    use tier::{Answer, Place, Request, Response, Task};
+    use tier::{Answer, Request, Response, Task, TierPartition};
     let content = std::fs::read(only_partition(site).parent()?.with_file_name("catalog")).ok()?;
-    let read = Request { cluster: "".into(), place: Place::NONE, task: Task::ReadCatalog };
+    let read = Request { cluster: "".into(), place: TierPartition::NONE, task: Task::ReadCatalog };
     let Ok(Answer::Catalog(catalog)) = read.finish(Ok(Response::Content(Some(content.into())))) else {
         return None;
     };

@@ -1,4 +1,4 @@
-//! Suspends purges whenever the metadata may be from a snapshot that precedes the restore of a deleted topic (ADR 0056).
+//! Suspends purges whenever the metadata may be from a snapshot that precedes the restore of a deleted topic.
 
 use super::tiers::with_layers;
 use super::{Outcome, Refusal, VolatileState};

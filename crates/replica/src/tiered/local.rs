@@ -9,7 +9,7 @@ use cluster::partition::Follower;
 use seglog::OpenLogError;
 use seglog::disk::DiskError;
 use std::sync::Arc;
-use tier::{Manifest, Place, Tail};
+use tier::{Manifest, Tail, TierPartition};
 
 impl Replica {
     /// Deletes the local records before an offset, and returns whether that has removed the last known damage. Waits for the disk.
@@ -18,7 +18,7 @@ impl Replica {
     /// As the disk.
     pub fn drop_local(
         &self,
-        place: Place,
+        place: TierPartition,
         (to, manifest): (EndOffset, &Manifest),
         now: Now,
     ) -> Result<bool, DiskError> {
@@ -71,7 +71,7 @@ impl Replica {
     /// When the disk fails. The log then has to be opened again.
     pub fn restart_at_tier(
         self: &Arc<Self>,
-        place: Option<Place>,
+        place: Option<TierPartition>,
         tail: &Tail,
         now: Now,
         fx: &mut Effects,

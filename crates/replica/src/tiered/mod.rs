@@ -18,7 +18,7 @@ use crate::{Inner, LogStart, Notice, Replica, Waiter};
 use base::{EndOffset, Instant, LeaderEpoch, planted};
 use cluster::tier::{TierId, TierPoint};
 use std::sync::{Arc, Mutex};
-use tier::{Cache, Manifest, Place};
+use tier::{Cache, Manifest, TierPartition};
 
 /// The downloads of a node. Its lock is taken after that of a replica.
 pub type Downloads = Mutex<Cache<Waiter>>;
@@ -27,7 +27,7 @@ pub type Downloads = Mutex<Cache<Waiter>>;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TierState {
     /// The tier that its topic uses.
-    pub place: Option<Place>,
+    pub place: Option<TierPartition>,
     /// What is committed of it.
     pub point: Option<TierPoint>,
     /// The records before this offset were deleted with former tiers.
@@ -116,7 +116,7 @@ impl Replica {
     }
 
     /// Keeps the committed manifest in memory, so that epochs and recent timestamps need no store.
-    pub fn hold_manifest(&self, place: Place, manifest: Option<Arc<Manifest>>) {
+    pub fn hold_manifest(&self, place: TierPartition, manifest: Option<Arc<Manifest>>) {
         if let Some(tier) = self.inner().tier.as_mut().filter(|tier| tier.state.place == Some(place)) {
             tier.manifest = manifest;
         }
@@ -158,7 +158,7 @@ impl Inner {
         self.place().is_some()
     }
 
-    fn place(&self) -> Option<Place> {
+    fn place(&self) -> Option<TierPartition> {
         self.tier.as_ref()?.state.place
     }
 

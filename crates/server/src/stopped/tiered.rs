@@ -3,7 +3,7 @@
 use super::StoppedNode;
 use crate::ServerError;
 use base::EndOffset;
-use broker::tier::{Place, Request, cluster_folder, read_outcomes};
+use broker::tier::{Request, TierPartition, cluster_folder, read_outcomes};
 use cluster::Image;
 use cluster::tier::TierPoint;
 use seglog::stopped::{Spanning, Verified};
@@ -30,13 +30,13 @@ pub struct TierStore {
 
 #[derive(Clone, Copy)]
 pub(super) struct Tier {
-    place: Place,
+    place: TierPartition,
     pub(super) point: TierPoint,
 }
 
 /// `None` if the log has no tier.
 pub(super) fn tier_of(image: &Image, log: &Verified) -> Option<Tier> {
-    let place = Place { tier: image.tiers.active(log.topic?)?.id, partition: log.name.partition() };
+    let place = TierPartition { tier: image.tiers.active(log.topic?)?.id, partition: log.name.partition() };
     let point = image.tiers.point(place.tier, place.partition).copied();
     Some(Tier { place, point: point.unwrap_or(TierPoint::at(EndOffset::ZERO)) })
 }

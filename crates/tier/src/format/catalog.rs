@@ -1,7 +1,7 @@
 //! The catalog lists the partitions that have records in the store, and their committed manifests. So a verification without
 //! the cluster notices a folder that is gone or reverted. It follows from the metadata, and tiering does not depend on it.
 
-use crate::format::names::Place;
+use crate::format::names::TierPartition;
 use base::{EndOffset, PartitionIndex};
 use cluster::tier::{ManifestName, Phase, Tier, TierId, Tiers};
 use cluster::{Image, fields};
@@ -12,7 +12,7 @@ pub struct Catalog {
     /// The tiers that have records.
     pub tiers: Vec<CatalogEntry>,
     /// The last commit of each partition of an active tier. A deleted or disabled tier keeps those that the metadata lack. It needs `ottla.version` 15.
-    pub commits: Option<Vec<(Place, Commit)>>,
+    pub commits: Option<Vec<(TierPartition, Commit)>>,
 }
 
 /// A tier that has records.
@@ -40,19 +40,19 @@ pub struct Commit {
 fields!(Catalog { tiers; commits });
 fields!(CatalogEntry { tier, topic, partitions });
 fields!(Commit { manifest, start, end });
-fields!(Place { tier, partition });
+fields!(TierPartition { tier, partition });
 
 impl CatalogEntry {
     /// Its partitions.
-    pub fn places(&self) -> impl Iterator<Item = Place> {
-        self.partitions.iter().map(|&partition| Place { tier: self.tier, partition })
+    pub fn places(&self) -> impl Iterator<Item = TierPartition> {
+        self.partitions.iter().map(|&partition| TierPartition { tier: self.tier, partition })
     }
 }
 
 impl Catalog {
     /// Those that the metadata lack.
-    pub(crate) fn later_commits(&self, tiers: &Tiers) -> impl Iterator<Item = (Place, Commit)> {
-        let own = |place: &Place| tiers.point(place.tier, place.partition)?.manifest;
+    pub(crate) fn later_commits(&self, tiers: &Tiers) -> impl Iterator<Item = (TierPartition, Commit)> {
+        let own = |place: &TierPartition| tiers.point(place.tier, place.partition)?.manifest;
         self.commits.iter().flatten().copied().filter(move |(place, it)| Some(it.manifest) > own(place))
     }
 
@@ -69,13 +69,14 @@ impl Catalog {
                 partitions,
             })
         };
-        let commit = |place: Place| {
+        let commit = |place: TierPartition| {
             let point = image.tiers.point(place.tier, place.partition)?;
             Some((place, Commit { manifest: point.manifest?, start: point.start, end: point.end }))
         };
         let active = image.tiers.iter().filter(|tier| tier.phase == Phase::Active).map(|tier| tier.id);
-        let places = active
-            .flat_map(|tier| image.tiers.partitions(tier).map(move |partition| Place { tier, partition }));
+        let places = active.flat_map(|tier| {
+            image.tiers.partitions(tier).map(move |partition| TierPartition { tier, partition })
+        });
         let commits = Some(places.filter_map(commit).collect());
         Self { tiers: image.tiers.iter().filter_map(entry).collect(), commits }
     }

@@ -28,14 +28,14 @@ const PINNED: &str = ".pinned";
 
 /// A partition of a tier.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Place {
+pub struct TierPartition {
     /// The tier.
     pub tier: TierId,
     /// The partition.
     pub partition: PartitionIndex,
 }
 
-impl Place {
+impl TierPartition {
     /// For requests that are about no partition.
     pub const NONE: Self = Self { tier: TierId(Uuid::ZERO), partition: PartitionIndex(0) };
 

@@ -6,14 +6,14 @@
 
 use crate::format::garbage_list::GarbageList;
 use crate::format::manifest::{Entry, Manifest};
-use crate::format::names::{Place, parse_data_path, parse_manifest_path, parse_object_path};
+use crate::format::names::{TierPartition, parse_data_path, parse_manifest_path, parse_object_path};
 use crate::gc::suspects::Suspects;
 use crate::gc::sweep::Sweep;
-use crate::step::action::{Action, Asker, Outbox};
-use crate::step::context::Situation;
+use crate::step::action::{Action, Outbox, Requester};
+use crate::step::context::StepContext;
 use crate::store::failure::Failure;
 use crate::store::request::{Answer, Task};
-use crate::store::retry::Line;
+use crate::store::retry::RetryingRequest;
 use base::{EndOffset, Instant, Rng, Span, planted};
 use cluster::tier::ObjectName;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -36,7 +36,7 @@ pub(crate) struct Garbage {
 
 #[derive(Debug, Default)]
 pub(crate) struct Collector {
-    pub(crate) line: Line,
+    pub(crate) request: RetryingRequest,
     /// The data objects that the last sweep has not found with their sizes, by offset.
     pub(crate) lost: Vec<Failure>,
     pub(crate) suspects: Suspects,
@@ -98,7 +98,7 @@ impl Collector {
             self.garbage.push_back((due, Garbage { manifests: garbage.manifests, ..Garbage::default() }));
         }
         self.release(&garbage.objects, due);
-        let is_overfull = self.garbage.len() > GROUPS_MAX && !self.line.is_busy;
+        let is_overfull = self.garbage.len() > GROUPS_MAX && !self.request.is_busy;
         if is_overfull {
             self.garbage.clear();
         }
@@ -127,12 +127,12 @@ impl Collector {
 
     pub(crate) fn step(
         &mut self,
-        (place, manifest): (Place, &Arc<Manifest>),
-        Situation { now, facts, settings, .. }: &Situation<'_>,
+        (place, manifest): (TierPartition, &Arc<Manifest>),
+        StepContext { now, facts, settings, .. }: &StepContext<'_>,
         out: &mut Outbox<'_>,
     ) {
         let now = now.mono;
-        if !self.line.is_free(now) {
+        if !self.request.is_free(now) {
             return;
         }
         // Every sweep reads the manifest, so it does not keep the list of a large deletion.
@@ -159,13 +159,13 @@ impl Collector {
             ),
             (None, _) => return,
         };
-        out.start(&mut self.line, Action::Request(Asker::Collector, task));
+        out.start(&mut self.request, Action::Request(Requester::Collector, task));
     }
 
     fn end_sweep(
         &mut self,
         mut sweep: Sweep,
-        (place, latest): (Place, &Manifest),
+        (place, latest): (TierPartition, &Manifest),
         (now, delay): (Instant, Span),
     ) {
         let manifest = sweep.manifest.clone();
@@ -195,7 +195,7 @@ impl Collector {
             self.complete_at = Some(sweep.began);
         }
         self.swept_at = self.swept_at.map(|_| now);
-        self.line.succeed();
+        self.request.succeed();
     }
 
     /// Divides what a manifest does not reach into garbage, orphans, and the objects above its mark.
@@ -225,20 +225,20 @@ impl Collector {
         self.orphans = Some(orphans);
     }
 
-    pub(crate) fn answered(&mut self, place: Place, result: Result<Answer, Failure>, now: Instant) {
+    pub(crate) fn answered(&mut self, place: TierPartition, result: Result<Answer, Failure>, now: Instant) {
         if let Some(sweep) = &mut self.sweep {
-            if self.line.end(sweep.answered(place, result), now).is_none() {
+            if self.request.end(sweep.answered(place, result), now).is_none() {
                 self.sweep = None;
                 self.sweep_soon();
             }
-        } else if self.line.end(result, now).is_some() {
+        } else if self.request.end(result, now).is_some() {
             if let Some((_, garbage)) = self.garbage.front_mut()
                 && (std::mem::take(&mut garbage.manifests).is_empty() || garbage.objects.is_empty())
             {
                 self.list.remove(data_names(&garbage.objects));
                 self.garbage.pop_front();
             }
-            self.line.succeed();
+            self.request.succeed();
         }
     }
 }

@@ -3,14 +3,14 @@
 //! be the only copy of its records, so it stays and is reported.
 
 use crate::format::manifest::Manifest;
-use crate::format::names::Place;
+use crate::format::names::TierPartition;
 use crate::gc::collector::Collector;
 use crate::gc::duplicate::{DuplicateCheck, Verdict};
-use crate::step::action::{Action, Asker, Outbox};
-use crate::step::context::Situation;
+use crate::step::action::{Action, Outbox, Requester};
+use crate::step::context::StepContext;
 use crate::store::failure::Failure;
 use crate::store::request::Answer;
-use crate::store::retry::Line;
+use crate::store::retry::RetryingRequest;
 use base::{EndOffset, Instant, hit};
 use cluster::tier::ObjectName;
 use std::collections::BTreeMap;
@@ -25,7 +25,7 @@ enum State {
 
 #[derive(Debug, Default)]
 pub(crate) struct Orphans {
-    pub(crate) line: Line,
+    pub(crate) request: RetryingRequest,
     /// Each orphan of the last sweep, with its size.
     found: BTreeMap<ObjectName, (u64, State)>,
     check: Option<DuplicateCheck>,
@@ -42,9 +42,9 @@ impl Orphans {
     /// Takes the committed manifest.
     pub(crate) fn step(
         &mut self,
-        (place, manifest): (Place, &Manifest),
+        (place, manifest): (TierPartition, &Manifest),
         collector: &mut Collector,
-        Situation { now, facts, .. }: &Situation<'_>,
+        StepContext { now, facts, .. }: &StepContext<'_>,
         out: &mut Outbox<'_>,
     ) {
         if let Some(sizes) = collector.orphans.take() {
@@ -52,7 +52,7 @@ impl Orphans {
                 |name| self.found.get(&name).map_or(State::DueAt(EndOffset::ZERO), |(_, state)| *state);
             self.found = sizes.into_iter().map(|(name, size)| (name, (size, state(name)))).collect();
         }
-        while self.line.is_free(now.mono) {
+        while self.request.is_free(now.mono) {
             let Some(mut check) = self.check.take().or_else(|| self.next_check(manifest, facts.log_start))
             else {
                 self.has_checked |= collector.has_all_orphans;
@@ -62,7 +62,7 @@ impl Orphans {
             let state = match check.advance(manifest) {
                 Continue(task) => {
                     self.check = Some(check);
-                    return out.start(&mut self.line, Action::Request(Asker::Orphans, task));
+                    return out.start(&mut self.request, Action::Request(Requester::Orphans, task));
                 }
                 Break(Verdict::Duplicate) => {
                     hit!(tier_orphan_in_tier);
@@ -88,8 +88,8 @@ impl Orphans {
 
     pub(crate) fn answered(&mut self, result: Result<Answer, Failure>, now: Instant) {
         let result = self.check.as_mut().map_or(Ok(()), |check| check.answered(result));
-        if self.line.end(result, now).is_some() {
-            self.line.succeed();
+        if self.request.end(result, now).is_some() {
+            self.request.succeed();
         }
     }
 }

@@ -1,12 +1,12 @@
 //! Empties the folders of tiers whose topics are deleted or no longer tiered. One broker of the cluster does that.
 
 use crate::format::names::{
-    Place, parse_manifest_path, parse_object_path, parse_partition_path, parse_tier_folder,
+    TierPartition, parse_manifest_path, parse_object_path, parse_partition_path, parse_tier_folder,
 };
 use crate::gc::unknown_folders::{LIST_SOON, UnknownFolders};
 use crate::store::failure::Failure;
 use crate::store::request::{Answer, Task};
-use crate::store::retry::Line;
+use crate::store::retry::RetryingRequest;
 use base::{Instant, Now, Span, Timestamp, planted};
 use cluster::tier::{Phase, TierAction, TierChange, TierId, Tiers};
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,7 +26,7 @@ enum Stage {
 /// The machine.
 #[derive(Debug, Default)]
 pub struct Purger {
-    line: Line,
+    request: RetryingRequest,
     purge: Option<(TierId, Stage)>,
     /// Its listings also show the uploads that land after a purge.
     unknown: UnknownFolders,
@@ -59,7 +59,7 @@ impl Purger {
         (tiers, lists_unused_store): (&Tiers, bool),
         (now, latest): (Now, Timestamp),
         proposals: &mut Vec<TierChange>,
-    ) -> Option<(Place, Task)> {
+    ) -> Option<(TierPartition, Task)> {
         let mut propose = |tier, action| proposals.push(TierChange { tier, partition: None, action });
         self.watched.retain(|id, _| is_purging(tiers, *id));
         self.refilled.retain(|id| is_purging(tiers, *id));
@@ -80,10 +80,10 @@ impl Purger {
         }
         if !tiers.has_marker && !lists_unused_store {
             self.unknown = UnknownFolders::default();
-            self.line.succeed();
+            self.request.succeed();
             return None;
         }
-        if !self.line.is_free(now.mono) {
+        if !self.request.is_free(now.mono) {
             return None;
         }
         let is_due =
@@ -92,36 +92,36 @@ impl Purger {
             self.purge = tiers.iter().map(|tier| tier.id).find(is_due).map(|id| (id, Stage::Marker));
         }
         let request = self.next_request(tiers, now.mono)?;
-        self.line.is_busy = true;
+        self.request.is_busy = true;
         Some(request)
     }
 
-    fn next_request(&self, tiers: &Tiers, now: Instant) -> Option<(Place, Task)> {
+    fn next_request(&self, tiers: &Tiers, now: Instant) -> Option<(TierPartition, Task)> {
         let Some((id, stage)) = &self.purge else { return self.unknown.request(tiers, now) };
         let task = match stage {
             Stage::Marker => Task::ReadMarker,
             Stage::List => Task::ListTier,
             Stage::Delete(batches) => Task::Delete(batches.last()?.clone()),
         };
-        Some((Place { tier: *id, ..Place::NONE }, task))
+        Some((TierPartition { tier: *id, ..TierPartition::NONE }, task))
     }
 
     /// The request has ended. `tiers` are the metadata at this time.
     pub fn answered(&mut self, result: Result<Answer, Failure>, tiers: &Tiers, now: Instant) {
         let Some((id, stage)) = self.purge.take() else {
-            if let Some(Answer::Listing(folders)) = self.line.end(result, now) {
+            if let Some(Answer::Listing(folders)) = self.request.end(result, now) {
                 match self.unknown.take_listed_tier() {
                     Some(id) => self.unknown.note_partitions(id, folders.into_keys(), tiers, now),
                     None => self.note_folders(folders.into_keys(), tiers, now),
                 }
-                self.line.succeed();
+                self.request.succeed();
             }
             return;
         };
-        let next = match (stage, self.line.end(result, now)) {
+        let next = match (stage, self.request.end(result, now)) {
             (Stage::Marker, Some(Answer::Done)) => Stage::List,
             (_, Some(Answer::Listing(listed))) if listed.is_empty() => {
-                self.line.succeed();
+                self.request.succeed();
                 self.refilled.remove(&id);
                 self.watched.entry(id).or_insert(now + WATCHED_FOR);
                 self.unknown.list_by(now + LIST_SOON);
@@ -145,7 +145,7 @@ impl Purger {
     }
 
     fn spare(&mut self, id: TierId, now: Instant) {
-        self.line.succeed();
+        self.request.succeed();
         self.refilled.remove(&id);
         self.spared.insert(id);
         self.watched.insert(id, now + LIST_SOON);
@@ -180,20 +180,21 @@ impl Purger {
     /// When it lists the folders again, if it has nothing to report and no request in flight.
     #[must_use]
     pub fn idle_until(&self) -> Option<Instant> {
-        let is_idle = !self.line.is_busy && self.line.failure.is_none() && self.unknown.tiers.is_empty();
+        let is_idle =
+            !self.request.is_busy && self.request.failure.is_none() && self.unknown.tiers.is_empty();
         is_idle.then_some(self.unknown.list_at)
     }
 
     /// Whether it has listed the folders, or failed to.
     #[must_use]
     pub fn has_searched(&self) -> bool {
-        self.unknown.listed_at > Instant::ZERO || self.line.failure.is_some()
+        self.unknown.listed_at > Instant::ZERO || self.request.failure.is_some()
     }
 
     /// Why purges or listings fail.
     #[must_use]
     pub const fn failure(&self) -> Option<&Failure> {
-        self.line.failure.as_ref()
+        self.request.failure.as_ref()
     }
 
     /// The folders of the cluster that belong to no tier. They are never deleted.
@@ -203,7 +204,7 @@ impl Purger {
     }
 
     /// The same for the partitions of known tiers, as of their last listing.
-    pub fn unknown_partitions(&self) -> impl Iterator<Item = Place> {
+    pub fn unknown_partitions(&self) -> impl Iterator<Item = TierPartition> {
         self.unknown.partitions.iter().copied()
     }
 }

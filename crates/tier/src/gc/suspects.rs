@@ -5,12 +5,12 @@
 //! restarts and failovers.
 
 use crate::format::manifest::Entry;
-use crate::format::names::Place;
-use crate::step::action::{Action, Asker, Outbox};
-use crate::step::context::Situation;
+use crate::format::names::TierPartition;
+use crate::step::action::{Action, Outbox, Requester};
+use crate::step::context::StepContext;
 use crate::store::failure::{Failure, FailureKind};
 use crate::store::request::Task;
-use crate::store::retry::Line;
+use crate::store::retry::RetryingRequest;
 use base::{EndOffset, Instant, Span};
 use cluster::tier::ObjectName;
 use std::collections::{BTreeMap, BTreeSet};
@@ -41,7 +41,7 @@ enum Stage {
 
 #[derive(Debug, Default)]
 pub(crate) struct Suspects {
-    pub(crate) line: Line,
+    pub(crate) request: RetryingRequest,
     stage: Stage,
     /// In the order of their offsets.
     known: BTreeMap<(EndOffset, ObjectName), Suspect>,
@@ -112,27 +112,27 @@ impl Suspects {
         others.find_map(|suspect| Some((&suspect.entry, suspect.failure.as_ref()?)))
     }
 
-    pub(crate) fn step(&mut self, place: Place, situation: &Situation<'_>, out: &mut Outbox<'_>) {
-        self.known.retain(|(end, _), _| *end > situation.facts.log_start);
-        if !self.line.is_free(situation.now.mono) {
+    pub(crate) fn step(&mut self, place: TierPartition, cx: &StepContext<'_>, out: &mut Outbox<'_>) {
+        self.known.retain(|(end, _), _| *end > cx.facts.log_start);
+        if !self.request.is_free(cx.now.mono) {
             return;
         }
         let task = if matches!(self.stage, Stage::FindingMarker(..)) {
             Task::ReadMarker
-        } else if let Some(entry) = self.due(situation) {
+        } else if let Some(entry) = self.due(cx) {
             self.stage = Stage::Reading(entry);
             Task::ReadBack(vec![entry])
         } else if self.cleared.is_empty() {
-            return self.line.succeed();
+            return self.request.succeed();
         } else {
             self.stage = Stage::Unflagging;
             Task::Delete(self.cleared.iter().map(|name| place.flag(*name)).collect())
         };
-        out.start(&mut self.line, Action::Request(Asker::Suspects, task));
+        out.start(&mut self.request, Action::Request(Requester::Suspects, task));
     }
 
     /// They take turns, so the traffic does not grow with their number.
-    fn due(&self, Situation { now, settings, .. }: &Situation<'_>) -> Option<Entry> {
+    fn due(&self, StepContext { now, settings, .. }: &StepContext<'_>) -> Option<Entry> {
         let has_waited = |since: Option<Instant>, pause| since.is_none_or(|at| now.mono.since(at) >= pause);
         let pause = Span::from_nanos(settings.sweep_interval.as_nanos() / 2)
             .clamp(RETRY_LOSS_AFTER.0, RETRY_LOSS_AFTER.1);
@@ -144,7 +144,7 @@ impl Suspects {
     }
 
     pub(crate) fn answered(&mut self, result: Result<(), Failure>, now: Instant) {
-        self.line.is_busy = false;
+        self.request.is_busy = false;
         match (std::mem::take(&mut self.stage), result) {
             (Stage::Reading(entry), Ok(())) => {
                 let suspect = self.known.remove(&(entry.end, entry.name));
@@ -157,7 +157,7 @@ impl Suspects {
             (Stage::Reading(entry) | Stage::FindingMarker(entry, _), Err(failure))
             | (Stage::FindingMarker(entry, failure), Ok(())) => self.failed(&entry, failure, now),
             (Stage::Unflagging | Stage::Idle, Ok(())) => self.cleared.clear(),
-            (Stage::Unflagging | Stage::Idle, Err(failure)) => self.line.fail(failure, now),
+            (Stage::Unflagging | Stage::Idle, Err(failure)) => self.request.fail(failure, now),
         }
     }
 

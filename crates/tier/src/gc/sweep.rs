@@ -3,7 +3,7 @@
 //! It reads the manifest and its pages, but of the data objects only their sizes and two footers.
 
 use crate::format::manifest::{Entry, Manifest, after};
-use crate::format::names::Place;
+use crate::format::names::TierPartition;
 use crate::store::failure::{Failure, FailureKind};
 use crate::store::request::{Answer, Task};
 use base::{EndOffset, Instant};
@@ -98,7 +98,11 @@ impl Sweep {
     }
 
     /// Fails if the sweep cannot go on.
-    pub(crate) fn answered(&mut self, place: Place, result: Result<Answer, Failure>) -> Result<(), Failure> {
+    pub(crate) fn answered(
+        &mut self,
+        place: TierPartition,
+        result: Result<Answer, Failure>,
+    ) -> Result<(), Failure> {
         let manifest = self.manifest.clone();
         self.stage = match (self.stage, result) {
             (Stage::Listing, Ok(Answer::Listing(listed))) => {
@@ -155,7 +159,7 @@ impl Sweep {
         self.unlisted.first().map(|path| Failure::unlisted(path, "exists"))
     }
 
-    fn reach(&mut self, place: Place, entries: &[Entry]) {
+    fn reach(&mut self, place: TierPartition, entries: &[Entry]) {
         for entry in after(entries, self.manifest.start) {
             let is_oldest = *self.oldest.get_or_insert(*entry) == *entry;
             let is_flagged = self.rest.remove(&place.flag(entry.name)).is_some();

@@ -1,6 +1,6 @@
 //! Finds the folders in a cluster's store that its metadata do not know. They are reported, and never deleted.
 
-use crate::format::names::{Place, parse_partition_path, parse_tier_folder, tier_folder};
+use crate::format::names::{TierPartition, parse_partition_path, parse_tier_folder, tier_folder};
 use crate::store::request::Task;
 use base::{Instant, Span};
 use cluster::tier::{Phase, TierId, Tiers};
@@ -22,7 +22,7 @@ pub(crate) struct UnknownFolders {
     /// When all active tiers are listed again.
     next_round: Instant,
     /// The partitions that have a folder in an active tier, and no point.
-    pub(crate) partitions: BTreeSet<Place>,
+    pub(crate) partitions: BTreeSet<TierPartition>,
 }
 
 /// It grows with the cost of the listings.
@@ -47,13 +47,16 @@ impl UnknownFolders {
     }
 
     /// The listing that is due.
-    pub(crate) fn request(&self, tiers: &Tiers, now: Instant) -> Option<(Place, Task)> {
+    pub(crate) fn request(&self, tiers: &Tiers, now: Instant) -> Option<(TierPartition, Task)> {
         if let Some(id) = self.unlisted.last() {
             let known = tiers.partitions(*id).map(|index| index.to_string());
-            return Some((Place { tier: *id, ..Place::NONE }, Task::ListPartitions(known.collect())));
+            return Some((
+                TierPartition { tier: *id, ..TierPartition::NONE },
+                Task::ListPartitions(known.collect()),
+            ));
         }
         let known = tiers.iter().filter(|tier| tier.phase == Phase::Active).map(|tier| tier_folder(tier.id));
-        (now >= self.list_at).then(|| (Place::NONE, Task::ListTiers(known.collect())))
+        (now >= self.list_at).then(|| (TierPartition::NONE, Task::ListTiers(known.collect())))
     }
 
     /// The tier whose partitions the last request has listed. `None` if it has listed the tiers.
@@ -86,7 +89,7 @@ impl UnknownFolders {
         let found = paths.filter_map(|path| parse_partition_path(&path));
         let unknown = found.filter(|index| tiers.point(tier, *index).is_none());
         self.partitions.retain(|place| place.tier != tier);
-        self.partitions.extend(unknown.map(|partition| Place { tier, partition }));
+        self.partitions.extend(unknown.map(|partition| TierPartition { tier, partition }));
         if !self.partitions.is_empty() {
             self.list_by(now + LIST_SOON);
         }

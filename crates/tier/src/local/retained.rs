@@ -6,7 +6,7 @@
 
 use crate::format::manifest::Entry;
 use crate::format::object::Object;
-use crate::local::retention::{Goal, Keeper};
+use crate::local::retention::{Goal, LocalRetention};
 use crate::step::action::{Action, Outbox};
 use crate::store::failure::Failure;
 use crate::store::request::{Answer, Task};
@@ -19,7 +19,7 @@ const RETRY_AFTER: Span = Span::from_secs(60);
 /// The machine.
 #[derive(Debug)]
 pub struct RetainedLog {
-    keeper: Keeper,
+    retention: LocalRetention,
     /// Its offsets that have not been read back.
     unchecked: Range<EndOffset>,
     /// The object that is being put back.
@@ -32,7 +32,7 @@ impl RetainedLog {
     /// One with these offsets.
     #[must_use]
     pub fn new(offsets: Range<EndOffset>) -> Self {
-        Self { keeper: Keeper::default(), unchecked: offsets, repairing: None, tried: None }
+        Self { retention: LocalRetention::default(), unchecked: offsets, repairing: None, tried: None }
     }
 
     /// The next request.
@@ -54,19 +54,19 @@ impl RetainedLog {
             reads_back,
         };
         let mut actions = Vec::new();
-        self.keeper.step(&goal, now, &mut Outbox(&mut actions));
+        self.retention.step(&goal, now, &mut Outbox(&mut actions));
         let action = actions.pop()?;
-        self.keeper.lost = None;
+        self.retention.lost = None;
         if let Action::Drop(to, _) = action {
             self.unchecked.start = self.unchecked.start.max(to);
-            self.keeper.kept(Ok(()), now);
+            self.retention.kept(Ok(()), now);
         }
         if let Action::Request(_, task) = action { Some(task) } else { None }
     }
 
     /// The object that the last check has found to be lost, to be made for [`RetainedLog::rebuilt`].
     pub fn begin_repair(&mut self, now: Instant) -> Option<Entry> {
-        let entry = self.keeper.lost.take()?;
+        let entry = self.retention.lost.take()?;
         let is_due = self.tried.is_none_or(|(name, at)| name != entry.name || now.since(at) >= RETRY_AFTER);
         self.repairing = is_due.then_some(entry);
         self.repairing
@@ -85,13 +85,13 @@ impl RetainedLog {
     /// The request has ended. Returns the loss that it has repaired; the next check reads that object back.
     pub fn answered(&mut self, result: Result<Answer, Failure>, now: Instant) -> Option<Failure> {
         let Some(entry) = self.repairing.take() else {
-            self.keeper.answered(result, now);
+            self.retention.answered(result, now);
             return None;
         };
-        self.keeper.line.end(result, now)?;
+        self.retention.request.end(result, now)?;
         hit!(tier_object_put_back);
         self.tried = Some((entry.name, now));
-        self.keeper.line.failure.take()
+        self.retention.request.failure.take()
     }
 
     /// The loss that keeps the files, unless a repair is still to be tried.
@@ -111,6 +111,6 @@ impl RetainedLog {
     /// Why the check does not advance.
     #[must_use]
     pub const fn failure(&self) -> Option<&Failure> {
-        self.keeper.line.failure.as_ref()
+        self.retention.request.failure.as_ref()
     }
 }

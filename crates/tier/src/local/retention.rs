@@ -4,11 +4,11 @@
 //! Any replica may have the last intact copy, so each reads the objects back right before a deletion (T23).
 
 use crate::format::manifest::{Entry, Manifest, Tail, after};
-use crate::step::action::{Action, Asker, Outbox};
-use crate::step::context::{Facts, Situation};
+use crate::step::action::{Action, Outbox, Requester};
+use crate::step::context::{Facts, StepContext};
 use crate::store::failure::Failure;
 use crate::store::request::{Answer, Task};
-use crate::store::retry::Line;
+use crate::store::retry::RetryingRequest;
 use base::{EndOffset, Instant, planted};
 use cluster::tier::TierPoint;
 use std::collections::VecDeque;
@@ -30,9 +30,9 @@ pub(crate) struct Goal<'a> {
 }
 
 impl<'a> Goal<'a> {
-    pub(crate) const fn of(situation: &Situation<'a>) -> Self {
-        let Facts { log_start, local_start, droppable_to, tier_end, must_restart, .. } = *situation.facts;
-        let (point, reads_back) = (situation.point, situation.settings.reads_back);
+    pub(crate) const fn of(cx: &StepContext<'a>) -> Self {
+        let Facts { log_start, local_start, droppable_to, tier_end, must_restart, .. } = *cx.facts;
+        let (point, reads_back) = (cx.point, cx.settings.reads_back);
         Self { point, log_start, local_start, droppable_to, tier_end, must_restart, reads_back }
     }
 }
@@ -62,15 +62,15 @@ struct Check {
 impl Check {
     fn next(&self, goal: &Goal<'_>) -> Action {
         match self.tasks.front() {
-            Some(task) => Action::Request(Asker::Keeper, task.clone()),
+            Some(task) => Action::Request(Requester::LocalRetention, task.clone()),
             None => Action::Drop(self.to.min(goal.droppable_to), self.manifest.clone()),
         }
     }
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Keeper {
-    pub(crate) line: Line,
+pub(crate) struct LocalRetention {
+    pub(crate) request: RetryingRequest,
     stage: Stage,
     /// How many objects had passed when the last check failed. The next one takes only those, or else one
     /// object, so deletion advances to a lost object and retries download nothing else.
@@ -79,25 +79,25 @@ pub(crate) struct Keeper {
     pub(crate) lost: Option<Entry>,
 }
 
-impl Keeper {
+impl LocalRetention {
     pub(crate) fn step(&mut self, goal: &Goal<'_>, now: Instant, out: &mut Outbox<'_>) {
         let point = goal.point;
-        if !self.line.is_free(now) {
+        if !self.request.is_free(now) {
             return;
         }
         let stored = point.filter(|point| point.has_records() && !point.is_unverified);
         if goal.must_restart && point.is_none_or(|point| !point.has_records()) {
             return out.start(
-                &mut self.line,
+                &mut self.request,
                 Action::Restart(Tail::at(point.map_or(goal.tier_end, |point| point.end))),
             );
         }
         let is_wanted = goal.must_restart || goal.droppable_to > goal.local_start;
         let Some(name) = stored.and_then(|point| point.manifest).filter(|_| is_wanted) else {
             self.stage = Stage::Nothing;
-            return self.line.succeed();
+            return self.request.succeed();
         };
-        let request = |task| Action::Request(Asker::Keeper, task);
+        let request = |task| Action::Request(Requester::LocalRetention, task);
         let action = match &self.stage {
             _ if planted!(T12) && !goal.must_restart => Action::Drop(goal.droppable_to, Arc::default()),
             Stage::Nothing => request(Task::ReadMarker),
@@ -116,7 +116,7 @@ impl Keeper {
             Stage::Page(manifest, entries) => self.check(manifest.clone(), &entries.clone(), goal),
             Stage::Objects(check) => check.next(goal),
         };
-        out.start(&mut self.line, action);
+        out.start(&mut self.request, action);
     }
 
     fn check(&mut self, manifest: Arc<Manifest>, entries: &[Entry], goal: &Goal<'_>) -> Action {
@@ -143,7 +143,7 @@ impl Keeper {
     }
 
     pub(crate) fn answered(&mut self, result: Result<Answer, Failure>, now: Instant) {
-        self.stage = match (std::mem::take(&mut self.stage), self.line.end(result, now)) {
+        self.stage = match (std::mem::take(&mut self.stage), self.request.end(result, now)) {
             (Stage::Nothing, Some(Answer::Done)) => Stage::Marker,
             (Stage::Marker, Some(Answer::Manifest(manifest))) => Stage::Manifest(manifest),
             (Stage::Manifest(manifest), Some(Answer::Page(entries))) => Stage::Page(manifest, entries),
@@ -155,7 +155,7 @@ impl Keeper {
             }
             (Stage::Objects(check), None) => {
                 self.passed = Some(check.passed);
-                let name = self.line.failure.as_ref().and_then(Failure::lost_data).map(|(name, _)| name);
+                let name = self.request.failure.as_ref().and_then(Failure::lost_data).map(|(name, _)| name);
                 self.lost = check.entries.into_iter().find(|entry| Some(entry.name) == name);
                 Stage::Nothing
             }
@@ -165,8 +165,8 @@ impl Keeper {
 
     pub(crate) fn kept(&mut self, result: Result<(), Failure>, now: Instant) {
         (self.stage, self.passed) = (Stage::Nothing, None);
-        if self.line.end(result, now).is_some() {
-            self.line.succeed();
+        if self.request.end(result, now).is_some() {
+            self.request.succeed();
         }
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! A reader that misses something queues it and waits. One download serves all who wait for it, and outlives their requests.
 
-use crate::format::names::Place;
+use crate::format::names::TierPartition;
 use crate::read::failed_reads::{FailedRead, FailedReads, Key};
 use crate::store::failure::{Failure, FailureKind};
 use crate::store::request::{Answer, Task};
@@ -84,7 +84,7 @@ pub struct Cache<W> {
     prefetched: VecDeque<Key>,
     /// The blocks of a run share a request.
     in_flight: BTreeMap<u64, (Vec<Key>, Instant)>,
-    streams: BTreeMap<(Place, W), Stream>,
+    streams: BTreeMap<(TierPartition, W), Stream>,
     /// At least those that have read within [`ACTIVE_FOR`].
     active_streams: usize,
     pub(crate) failures: FailedReads,
@@ -93,7 +93,7 @@ pub struct Cache<W> {
 }
 
 /// The key of a download, and about how much memory its result takes.
-fn key_of(place: Place, task: &Task) -> Option<(Key, u64)> {
+fn key_of(place: TierPartition, task: &Task) -> Option<(Key, u64)> {
     Some(if let Task::ReadBlocks(entry, blocks) = task {
         ((place, entry.name, Some(blocks.first()?.position)), blocks.iter().map(|block| block.bytes).sum())
     } else if let Task::ReadFooter(entry) = task {
@@ -129,7 +129,7 @@ impl<W: Copy + Ord> Cache<W> {
     /// The result of a download, which is queued if need be. Without `is_demanded` it is only prefetched.
     pub(crate) fn get(
         &mut self,
-        place: Place,
+        place: TierPartition,
         task: Task,
         waiter: Option<W>,
         is_demanded: bool,
@@ -163,7 +163,7 @@ impl<W: Copy + Ord> Cache<W> {
     }
 
     /// The block is the first to make room for others.
-    pub(crate) fn consumed(&mut self, place: Place, object: ObjectName, position: u64) {
+    pub(crate) fn consumed(&mut self, place: TierPartition, object: ObjectName, position: u64) {
         if let Some(slot) = self.slots.get_mut(&(place, object, Some(position))) {
             slot.is_consumed = true;
             self.has_news |= !self.demanded.is_empty() || !self.prefetched.is_empty();
@@ -174,7 +174,7 @@ impl<W: Copy + Ord> Cache<W> {
     /// is fast, within its share.
     pub(crate) fn advance(
         &mut self,
-        reader: (Place, W),
+        reader: (TierPartition, W),
         (from, to): (EndOffset, EndOffset),
         bytes: u64,
     ) -> u64 {
@@ -198,7 +198,7 @@ impl<W: Copy + Ord> Cache<W> {
     }
 
     /// The next download for which there is memory, with its size. Its result is expected under `ticket`.
-    pub fn next_download(&mut self, ticket: u64, now: Instant) -> Option<(Place, Task, u64)> {
+    pub fn next_download(&mut self, ticket: u64, now: Instant) -> Option<(TierPartition, Task, u64)> {
         self.now = now;
         let is_queued = |key: &Key| {
             self.slots.get(key).is_some_and(|slot| matches!(slot.state, State::Awaited(Some(_), _)))
@@ -314,10 +314,10 @@ impl<W: Copy + Ord> Cache<W> {
     }
 
     /// Forgets what is idle, and failures that no longer matter. `point_of` returns the point of a partition on this node.
-    pub fn expire(&mut self, now: Instant, point_of: impl Fn(Place) -> Option<TierPoint>) {
+    pub fn expire(&mut self, now: Instant, point_of: impl Fn(TierPartition) -> Option<TierPoint>) {
         self.now = now;
         let slow = self.in_flight.values().filter(|(_, began)| now.since(*began) >= RESERVED_FOR);
-        let delayed: BTreeSet<Place> = slow.map(|(keys, _)| keys[0].0).collect();
+        let delayed: BTreeSet<TierPartition> = slow.map(|(keys, _)| keys[0].0).collect();
         let is_over = |key: &Key, slot: &mut Slot<W>| match slot.state {
             State::Awaited(..) => false,
             // Its reader may be waiting for an earlier block.
@@ -341,17 +341,17 @@ impl<W: Copy + Ord> Cache<W> {
     }
 
     /// After a failback or a recovery, the offsets of a partition may be in other objects.
-    pub fn forget_failures(&mut self, place: Place) {
+    pub fn forget_failures(&mut self, place: TierPartition) {
         self.failures.0.retain(|key, _| key.0 != place);
     }
 
     /// The downloads that have failed.
-    pub fn failures(&self) -> impl Iterator<Item = (Place, &Failure)> {
+    pub fn failures(&self) -> impl Iterator<Item = (TierPartition, &Failure)> {
         self.failures.0.iter().map(|(key, read)| (key.0, &read.failure))
     }
 
     /// The objects among them that exist.
-    pub fn suspects(&self) -> impl Iterator<Item = (Place, ObjectName)> {
+    pub fn suspects(&self) -> impl Iterator<Item = (TierPartition, ObjectName)> {
         let exists = |read: &FailedRead| read.offsets.is_some() && read.failure.kind != FailureKind::Missing;
         self.failures.0.iter().filter(move |(_, read)| exists(read)).map(|(key, _)| (key.0, key.1))
     }
@@ -378,7 +378,7 @@ mod tests {
                 generation: 1,
             });
             for partition in (0..partitions).map(base::PartitionIndex) {
-                assert!(cache.get(Place { tier, partition }, task.clone(), Some(1), true).is_err());
+                assert!(cache.get(TierPartition { tier, partition }, task.clone(), Some(1), true).is_err());
             }
             while let Some((place, ..)) = cache.next_download(begun.len() as u64, Instant::ZERO) {
                 begun.push(place.tier.0.0[0]);
@@ -389,7 +389,7 @@ mod tests {
 
     #[test]
     fn prefetched_data_are_kept_while_their_reader_waits_for_a_slow_download() {
-        let (mut cache, place, mut now) = (Cache::<u8>::new(64 << 20), Place::NONE, Instant::ZERO);
+        let (mut cache, place, mut now) = (Cache::<u8>::new(64 << 20), TierPartition::NONE, Instant::ZERO);
         let task = |sequence| {
             let name = ObjectName { sequence, ..ObjectName::default() };
             Task::ReadManifest(cluster::tier::ManifestName { name, generation: 1 })
@@ -411,7 +411,7 @@ mod tests {
 
     #[test]
     fn only_active_readers_share_the_prefetch_window() {
-        let (mut cache, place) = (Cache::new(48 << 20), Place::NONE);
+        let (mut cache, place) = (Cache::new(48 << 20), TierPartition::NONE);
         let read = |cache: &mut Cache<u8>, reader, at| {
             cache.advance((place, reader), (EndOffset(at), EndOffset(at + 1)), 16 << 20) >> 20
         };
@@ -430,7 +430,7 @@ mod tests {
             let windows = (0..10 * mib_per_second.max(4)).map(|_| {
                 (now, at) = (now + Span::from_millis(1000 / mib_per_second), at + 1);
                 cache.expire(now, |_| None);
-                cache.advance((Place::NONE, 1), (EndOffset(at), EndOffset(at + 1)), 1 << 20) >> 20
+                cache.advance((TierPartition::NONE, 1), (EndOffset(at), EndOffset(at + 1)), 1 << 20) >> 20
             });
             windows.fold(0, |_, window| window)
         };

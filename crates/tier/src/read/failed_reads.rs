@@ -1,7 +1,7 @@
 //! The downloads that have failed. One of records stays reported until a retry succeeds, or until no record
 //! depends on its object any more: a reader that gives up does not make them readable.
 
-use crate::format::names::Place;
+use crate::format::names::TierPartition;
 use crate::store::failure::Failure;
 use base::{EndOffset, Instant, Span};
 use cluster::tier::{ObjectName, TierPoint};
@@ -15,7 +15,7 @@ const RETRY_ERROR_AFTER: Span = Span::from_secs(2);
 const RETRY_LOSS_AFTER: Span = Span::from_secs(30);
 
 /// An object, and the position of one of its blocks.
-pub(crate) type Key = (Place, ObjectName, Option<u64>);
+pub(crate) type Key = (TierPartition, ObjectName, Option<u64>);
 
 #[derive(Debug)]
 pub(crate) struct FailedRead {
@@ -52,7 +52,7 @@ impl FailedReads {
     }
 
     /// Forgets those that no longer matter.
-    pub(crate) fn expire(&mut self, now: Instant, point_of: impl Fn(Place) -> Option<TierPoint>) {
+    pub(crate) fn expire(&mut self, now: Instant, point_of: impl Fn(TierPartition) -> Option<TierPoint>) {
         self.0.retain(|(place, name, _), read| {
             point_of(*place).filter(TierPoint::has_records).is_some_and(|point| match &read.offsets {
                 Some(offsets) => offsets.end > point.start && offsets.start < point.end,

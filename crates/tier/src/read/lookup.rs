@@ -1,7 +1,7 @@
 //! Finds records in a tier by offset or by time. A lookup never waits: it queues what it lacks, and is repeated.
 
 use crate::format::manifest::{Entry, Manifest, after, before};
-use crate::format::names::Place;
+use crate::format::names::TierPartition;
 use crate::format::object::{Block, Footer};
 use crate::read::cache::{Cache, RUN_BYTES_MAX, Stop};
 use crate::store::request::{Answer, Task};
@@ -24,7 +24,7 @@ pub struct Lookup<'a, W> {
     /// The cache of the node.
     pub cache: &'a mut Cache<W>,
     /// The partition.
-    pub place: Place,
+    pub place: TierPartition,
     /// Its committed point.
     pub point: &'a TierPoint,
     /// The manifest that the replica has in memory.
@@ -313,7 +313,7 @@ impl<W: Copy + Ord> Lookup<'_, W> {
 pub fn retry_failed_reads<W: Copy + Ord>(
     cache: &mut Cache<W>,
     now: Instant,
-    point_of: impl Fn(Place) -> Option<TierPoint>,
+    point_of: impl Fn(TierPartition) -> Option<TierPoint>,
 ) {
     for (key @ (place, name, _), offset) in cache.failures.due(now) {
         let Some(point) = point_of(place) else { continue };

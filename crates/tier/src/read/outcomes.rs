@@ -2,11 +2,11 @@
 //! decided transactions are uploaded, and the footer of each object lists the aborted ones.
 
 use crate::format::manifest::{Entry, Manifest, after};
-use crate::step::action::{Action, Asker, Outbox, Outcome};
-use crate::step::context::Situation;
+use crate::step::action::{Action, Outbox, Outcome, Requester};
+use crate::step::context::StepContext;
 use crate::store::failure::Failure;
 use crate::store::request::{Answer, Task};
-use crate::store::retry::Line;
+use crate::store::retry::RetryingRequest;
 use base::{EndOffset, Instant};
 use cluster::tier::TierPoint;
 use std::sync::Arc;
@@ -25,35 +25,42 @@ struct Search {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Settler {
-    pub(crate) line: Line,
+pub(crate) struct TransactionOutcomeLookup {
+    pub(crate) request: RetryingRequest,
     search: Option<Search>,
 }
 
-impl Settler {
-    pub(crate) fn step(&mut self, Situation { facts, point, now, .. }: &Situation<'_>, out: &mut Outbox<'_>) {
-        if !self.line.is_free(now.mono) {
+impl TransactionOutcomeLookup {
+    pub(crate) fn step(
+        &mut self,
+        StepContext { facts, point, now, .. }: &StepContext<'_>,
+        out: &mut Outbox<'_>,
+    ) {
+        if !self.request.is_free(now.mono) {
             return;
         }
         let Some((point, name)) =
             point.and_then(|point| Some((point, point.manifest?))).filter(|_| facts.must_settle)
         else {
             self.search = None;
-            return self.line.succeed();
+            return self.request.succeed();
         };
         self.search.take_if(|search| search.manifest.name != Some(name));
         let Some(search) = &mut self.search else {
-            return out.start(&mut self.line, Action::Request(Asker::Settler, Task::ReadManifest(name)));
+            return out.start(
+                &mut self.request,
+                Action::Request(Requester::OutcomeLookup, Task::ReadManifest(name)),
+            );
         };
         let action = match search.next_task(point.start) {
-            Some(task) => Action::Request(Asker::Settler, task),
+            Some(task) => Action::Request(Requester::OutcomeLookup, task),
             None => Action::Settle(search.manifest.tail.end, search.found.clone()),
         };
-        out.start(&mut self.line, action);
+        out.start(&mut self.request, action);
     }
 
     pub(crate) fn answered(&mut self, result: Result<Answer, Failure>, now: Instant) {
-        match (self.line.end(result, now), &mut self.search) {
+        match (self.request.end(result, now), &mut self.search) {
             (Some(Answer::Manifest(manifest)), search) => *search = Some(Search::new(manifest)),
             (Some(answer), Some(search)) => search.answered(answer),
             _ => {}
@@ -61,8 +68,8 @@ impl Settler {
     }
 
     pub(crate) fn settled(&mut self, result: Result<(), Failure>, now: Instant) {
-        if self.line.end(result, now).is_some() {
-            self.line.succeed();
+        if self.request.end(result, now).is_some() {
+            self.request.succeed();
         }
     }
 }

@@ -6,7 +6,7 @@ use crate::step::compaction::CompactionStep;
 use crate::step::context::Facts;
 use crate::store::failure::Failure;
 use crate::store::request::Task;
-use crate::store::retry::Line;
+use crate::store::retry::RetryingRequest;
 use base::{EndOffset, LeaderEpoch, ProducerEpoch, ProducerId};
 use cluster::tier::{ObjectName, TierAction};
 use seglog::producer::ProducerStates;
@@ -15,11 +15,11 @@ use wire::record::{BatchHeader, EndTxn};
 
 /// The part of the machine that an answer belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Asker {
+pub enum Requester {
     /// Deletes local segments, and starts the log over.
-    Keeper,
+    LocalRetention,
     /// Finds the outcomes of transactions whose markers are lost.
-    Settler,
+    OutcomeLookup,
     /// Writes manifests.
     Writer,
     /// Reads pages for the writer.
@@ -107,7 +107,7 @@ pub struct Outcome {
 #[derive(Debug)]
 pub enum Action {
     /// Send a request, and pass its answer to [`Partition::answered`](crate::Partition::answered).
-    Request(Asker, Task),
+    Request(Requester, Task),
     /// Propose a change to the controller.
     Propose(TierAction),
     /// Read an object from the log, for [`Partition::built`](crate::Partition::built).
@@ -139,9 +139,9 @@ impl Outbox<'_> {
         self.0.push(action);
     }
 
-    /// Adds an action whose result ends the request of a line.
-    pub(crate) fn start(&mut self, line: &mut Line, action: Action) {
-        line.is_busy = true;
+    /// Adds an action whose result ends a request.
+    pub(crate) fn start(&mut self, request: &mut RetryingRequest, action: Action) {
+        request.is_busy = true;
         self.push(action);
     }
 }

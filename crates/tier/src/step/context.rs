@@ -111,7 +111,7 @@ impl Facts {
 }
 
 /// What a step goes by.
-pub struct Situation<'a> {
+pub struct StepContext<'a> {
     /// The time by which data expires.
     pub now: Now,
     /// The latest plausible time.

@@ -1,7 +1,7 @@
 //! What is wrong with a store, an object or the local log.
 
 use crate::format::manifest::Entry;
-use crate::format::names::{Place, parse_data_path};
+use crate::format::names::{TierPartition, parse_data_path};
 use base::EndOffset;
 use cluster::tier::ObjectName;
 use std::fmt;
@@ -45,13 +45,13 @@ impl Failure {
     }
 
     /// A data object is missing, or corrupt if it `exists`.
-    pub(crate) fn of_object(place: Place, entry: &Entry, exists: bool) -> Self {
+    pub(crate) fn of_object(place: TierPartition, entry: &Entry, exists: bool) -> Self {
         let kind = if exists { FailureKind::Damaged } else { FailureKind::Missing };
         Self { kind, detail: place.data(entry.name), offsets: Some(entry.first..entry.end) }
     }
 
     /// Compares the size of a data object in the store with its entry.
-    pub(crate) fn of_size(place: Place, entry: &Entry, found: Option<u64>) -> Option<Self> {
+    pub(crate) fn of_size(place: TierPartition, entry: &Entry, found: Option<u64>) -> Option<Self> {
         (found != Some(entry.size())).then(|| Self::of_object(place, entry, found.is_some()))
     }
 

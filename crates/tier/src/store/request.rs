@@ -5,7 +5,7 @@ use crate::format::checkpoint::Checkpoint;
 use crate::format::digest::Digest;
 use crate::format::fingerprint::Fingerprint;
 use crate::format::manifest::{Entry, Manifest, sealed, unsealed};
-use crate::format::names::{CATALOG, CHECKPOINT, MANIFESTS, MARKER, Place, tier_folder};
+use crate::format::names::{CATALOG, CHECKPOINT, MANIFESTS, MARKER, TierPartition, tier_folder};
 use crate::format::object::{Block, Downloaded, Footer, Object, part};
 use crate::format::replay::{Replay, Replayed};
 use crate::format::scan::Scan;
@@ -92,7 +92,7 @@ pub struct Request {
     /// The folder of the cluster.
     pub cluster: Arc<str>,
     /// The partition.
-    pub place: Place,
+    pub place: TierPartition,
     /// The task.
     pub task: Task,
 }

@@ -8,7 +8,7 @@ const BACKOFF_MAX: Span = Span::from_secs(5);
 
 /// The state of a machine's requests.
 #[derive(Debug, Default)]
-pub(crate) struct Line {
+pub(crate) struct RetryingRequest {
     pub(crate) is_busy: bool,
     /// The last failure, until the work that it has interrupted succeeds.
     pub(crate) failure: Option<Failure>,
@@ -16,7 +16,7 @@ pub(crate) struct Line {
     retry_at: Instant,
 }
 
-impl Line {
+impl RetryingRequest {
     pub(crate) fn is_free(&self, now: Instant) -> bool {
         !self.is_busy && now >= self.retry_at
     }

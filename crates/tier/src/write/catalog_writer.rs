@@ -1,10 +1,10 @@
 //! Writes the catalog whenever the metadata change it.
 
 use crate::format::catalog::{Catalog, CatalogEntry, Commit};
-use crate::format::names::Place;
+use crate::format::names::TierPartition;
 use crate::store::failure::Failure;
 use crate::store::request::{Answer, Task};
-use crate::store::retry::Line;
+use crate::store::retry::RetryingRequest;
 use base::{Instant, Span};
 use cluster::Image;
 use cluster::tier::{ManifestName, Phase, TierPoint, Tiers};
@@ -33,13 +33,13 @@ enum Stage {
 /// Keeps the catalog current. One broker of the cluster does that.
 #[derive(Debug, Default)]
 pub struct CatalogWriter {
-    line: Line,
+    request: RetryingRequest,
     stage: Stage,
     /// What the store has, and since when.
     written: Option<(Arc<Catalog>, Instant)>,
     /// Stored commits that are later than those of the metadata, as after a return to a snapshot, with the manifests that the
     /// metadata have. Each stays until its partition commits again or its purge ends.
-    later: Vec<(Place, Option<ManifestName>, Commit)>,
+    later: Vec<(TierPartition, Option<ManifestName>, Commit)>,
 }
 
 /// How long `written` may stay in the store in place of `current`.
@@ -55,7 +55,7 @@ fn lifetime(written: &Catalog, current: &Catalog) -> Span {
 }
 
 /// `None` once the tier is purged.
-fn point(tiers: &Tiers, place: Place) -> Option<&TierPoint> {
+fn point(tiers: &Tiers, place: TierPartition) -> Option<&TierPoint> {
     tiers.get(place.tier).filter(|tier| tier.phase != Phase::Purged)?;
     tiers.point(place.tier, place.partition)
 }
@@ -69,16 +69,16 @@ impl CatalogWriter {
 
     /// The next request.
     pub fn step(&mut self, image: &Image, now: Instant) -> Option<Task> {
-        if !image.tiers.has_marker || !self.line.is_free(now) {
+        if !image.tiers.has_marker || !self.request.is_free(now) {
             return None;
         }
         let catalog = self.current(image);
         if self.written.as_ref().is_some_and(|(written, at)| now.since(*at) < lifetime(written, &catalog)) {
             self.stage = Stage::Idle;
-            self.line.succeed();
+            self.request.succeed();
             return None;
         }
-        self.line.is_busy = true;
+        self.request.is_busy = true;
         let catalog = match std::mem::take(&mut self.stage) {
             Stage::MarkerFound if catalog.commits.is_some() => {
                 self.stage = Stage::Reading;
@@ -119,7 +119,7 @@ impl CatalogWriter {
     pub fn answered(&mut self, result: Result<Answer, Failure>, now: Instant) {
         let result =
             if matches!(self.stage, Stage::Reading) { Answer::or_empty_catalog(result) } else { result };
-        match (std::mem::take(&mut self.stage), self.line.end(result, now)) {
+        match (std::mem::take(&mut self.stage), self.request.end(result, now)) {
             (Stage::FindingMarker, Some(_)) => self.stage = Stage::MarkerFound,
             (Stage::Reading, Some(Answer::Catalog(stored))) => self.stage = Stage::Read(stored),
             (Stage::Writing(catalog), Some(_)) => self.written = Some((catalog, now)),
@@ -130,7 +130,7 @@ impl CatalogWriter {
     /// Another broker may have written the catalog, or the store may have lost it.
     pub fn forget(&mut self) {
         (self.written, self.later) = (None, Vec::new());
-        if !self.line.is_busy {
+        if !self.request.is_busy {
             self.stage = Stage::Idle;
         }
     }
@@ -138,6 +138,6 @@ impl CatalogWriter {
     /// Why it is not written.
     #[must_use]
     pub const fn failure(&self) -> Option<&Failure> {
-        self.line.failure.as_ref()
+        self.request.failure.as_ref()
     }
 }

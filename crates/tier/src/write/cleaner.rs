@@ -5,12 +5,12 @@
 
 use crate::format::manifest::{Entry, Manifest, after};
 use crate::format::object::{Downloaded, Object};
-use crate::step::action::{Action, Asker, Outbox};
+use crate::step::action::{Action, Outbox, Requester};
 use crate::step::compaction::{Carried, CompactionDone, CompactionStep, Input};
-use crate::step::context::Situation;
+use crate::step::context::StepContext;
 use crate::store::failure::{Failure, FailureKind};
 use crate::store::request::{Answer, Task};
-use crate::store::retry::Line;
+use crate::store::retry::RetryingRequest;
 use base::{EndOffset, Instant, Span};
 use seglog::{PassRules, SteppedPass};
 
@@ -36,7 +36,7 @@ struct Pass {
 
 #[derive(Debug, Default)]
 pub(crate) struct Cleaner {
-    pub(crate) line: Line,
+    pub(crate) request: RetryingRequest,
     pass: Option<Pass>,
 }
 
@@ -44,9 +44,9 @@ pub(crate) struct Cleaner {
 fn eligible<'e>(
     units: impl Iterator<Item = &'e Entry>,
     cleaned_to: EndOffset,
-    situation: &Situation<'_>,
+    cx: &StepContext<'_>,
 ) -> impl Iterator<Item = &'e Entry> {
-    let (lag, now) = (situation.facts.config.compaction_lag_min, situation.now.wall);
+    let (lag, now) = (cx.facts.config.compaction_lag_min, cx.now.wall);
     units.take_while(move |unit| unit.end <= cleaned_to || now.since(unit.youngest_at(now)) >= lag)
 }
 
@@ -56,19 +56,16 @@ impl Cleaner {
     }
 
     /// Whether a pass is to begin.
-    pub(crate) fn is_due(&self, manifest: &Manifest, situation: &Situation<'_>) -> bool {
-        let (config, now) = (&situation.facts.config, situation.now);
-        if self.is_running()
-            || !self.line.is_free(now.mono)
-            || !situation.may_compact
-            || !config.cleanup.compact
+    pub(crate) fn is_due(&self, manifest: &Manifest, cx: &StepContext<'_>) -> bool {
+        let (config, now) = (&cx.facts.config, cx.now);
+        if self.is_running() || !self.request.is_free(now.mono) || !cx.may_compact || !config.cleanup.compact
         {
             return false;
         }
         let (mut dirty, mut total, mut is_overdue) = (0, 0, false);
-        for unit in eligible(manifest.units(), manifest.cleaned_to, situation) {
+        for unit in eligible(manifest.units(), manifest.cleaned_to, cx) {
             total += unit.bytes;
-            if unit.end > manifest.cleaned_to.max(situation.facts.log_start) {
+            if unit.end > manifest.cleaned_to.max(cx.facts.log_start) {
                 dirty += unit.bytes;
                 is_overdue |= now.wall.since(unit.youngest_at(now.wall)) > config.compaction_lag_max;
             }
@@ -79,11 +76,10 @@ impl Cleaner {
     }
 
     /// `all` are the data objects of the manifest.
-    pub(crate) fn begin(&mut self, manifest: &Manifest, all: &[Entry], situation: &Situation<'_>) {
-        let Situation { facts, now, latest, settings, .. } = situation;
+    pub(crate) fn begin(&mut self, manifest: &Manifest, all: &[Entry], cx: &StepContext<'_>) {
+        let StepContext { facts, now, latest, settings, .. } = cx;
         let (config, dirty_from) = (&facts.config, manifest.cleaned_to);
-        let entries: Vec<_> =
-            eligible(after(all, facts.log_start).iter(), dirty_from, situation).copied().collect();
+        let entries: Vec<_> = eligible(after(all, facts.log_start).iter(), dirty_from, cx).copied().collect();
         let delete_retention = config.delete_retention + latest.since(now.wall);
         let rules =
             PassRules { now: now.wall, delete_retention, dirty_from, memory: settings.sizes.key_bytes };
@@ -95,14 +91,14 @@ impl Cleaner {
         self.pass = Some(Pass { entries, at, stage: Stage::Noting, carried, downloaded: None, ready: None });
     }
 
-    pub(crate) fn step(&mut self, situation: &Situation<'_>, out: &mut Outbox<'_>) {
+    pub(crate) fn step(&mut self, cx: &StepContext<'_>, out: &mut Outbox<'_>) {
         let Some(pass) =
             self.pass.as_mut().filter(|pass| pass.ready.is_none() && pass.stage != Stage::Finished)
         else {
             return;
         };
         let Some(cleaned_to) =
-            pass.carried.as_ref().map(|it| it.pass.cleaned_to()).filter(|_| !self.line.is_busy)
+            pass.carried.as_ref().map(|it| it.pass.cleaned_to()).filter(|_| !self.request.is_busy)
         else {
             return;
         };
@@ -111,26 +107,25 @@ impl Cleaner {
             (pass.stage, pass.at) = (Stage::Rewriting, 0);
         }
         let next = pass.entries.get(pass.at).copied();
-        if !situation.facts.config.cleanup.compact
-            || next.is_some_and(|entry| entry.end <= situation.facts.log_start)
-        {
+        if !cx.facts.config.cleanup.compact || next.is_some_and(|entry| entry.end <= cx.facts.log_start) {
             return self.abandon();
         }
         let input = match (next, pass.downloaded.take()) {
             (Some(entry), None) => {
-                return out.start(&mut self.line, Action::Request(Asker::Cleaner, Task::ReadObject(entry)));
+                return out
+                    .start(&mut self.request, Action::Request(Requester::Cleaner, Task::ReadObject(entry)));
             }
             (Some(_), Some(object)) if pass.stage == Stage::Noting => Input::Note(object),
             (Some(entry), Some(object)) => Input::Rewrite(entry, object),
             (None, _) => Input::Finish,
         };
         if let Some(carried) = pass.carried.take() {
-            out.start(&mut self.line, Action::Compact(CompactionStep(carried, input)));
+            out.start(&mut self.request, Action::Compact(CompactionStep(carried, input)));
         }
     }
 
     pub(crate) fn answered(&mut self, result: Result<Answer, Failure>, now: Instant) {
-        match (self.line.end(result, now), &mut self.pass) {
+        match (self.request.end(result, now), &mut self.pass) {
             (Some(Answer::Object(object)), Some(pass)) => pass.downloaded = Some(object),
             _ => self.abandon(),
         }
@@ -140,7 +135,7 @@ impl Cleaner {
         let outcome = outcome.map_err(|error| {
             Failure::new(FailureKind::Local, format!("compaction has met a damaged batch: {error}"))
         });
-        let (Some((fits, ready)), Some(pass)) = (self.line.end(outcome, now), &mut self.pass) else {
+        let (Some((fits, ready)), Some(pass)) = (self.request.end(outcome, now), &mut self.pass) else {
             return self.abandon();
         };
         if pass.at >= pass.entries.len() {
@@ -161,7 +156,7 @@ impl Cleaner {
     /// Ends a pass whose replacements have all been taken, and returns how far it has come.
     pub(crate) fn take_result(&mut self) -> Option<EndOffset> {
         let pass = self.pass.take_if(|pass| pass.stage == Stage::Finished && pass.ready.is_none())?;
-        self.line.succeed();
+        self.request.succeed();
         Some(pass.carried?.pass.cleaned_to())
     }
 

@@ -4,9 +4,9 @@ use super::Pages;
 use crate::format::fingerprint::Fingerprint;
 use crate::format::garbage_list::GarbageList;
 use crate::format::manifest::{Entry, Manifest, Tail, after};
-use crate::format::names::Place;
+use crate::format::names::TierPartition;
 use crate::gc::collector::Garbage;
-use crate::step::context::Situation;
+use crate::step::context::StepContext;
 use crate::store::request::Task;
 use base::EndOffset;
 use cluster::tier::{ManifestName, ObjectName};
@@ -47,9 +47,9 @@ pub(super) fn all_entries(manifest: &Manifest, pages: &Pages) -> Vec<Entry> {
 /// `pages` has all pages if there are replacements, and otherwise the one into which the log start has moved. The objects of a
 /// dropped page that it lacks become orphans.
 pub(super) fn compose(
-    (place, old, pages): (Place, &Manifest, &Pages),
+    (place, old, pages): (TierPartition, &Manifest, &Pages),
     change: Change,
-    situation: &Situation<'_>,
+    cx: &StepContext<'_>,
     next_name: &mut dyn FnMut() -> ObjectName,
 ) -> Composed {
     let Change { start, lost_page, appended, replacements, tail, mut list, mut uploads, .. } = change;
@@ -76,7 +76,7 @@ pub(super) fn compose(
     entries.iter().for_each(|entry| _ = uploads.remove(&entry.name));
     let dropped: BTreeSet<_> = dead.iter().map(|entry| entry.name).chain(uploads).collect();
 
-    let (mut writes, size) = (VecDeque::new(), situation.settings.sizes.page_entries);
+    let (mut writes, size) = (VecDeque::new(), cx.settings.sizes.page_entries);
     let paged: Vec<_> = entries.drain(..entries.len().saturating_sub(1) / size * size).collect();
     let mut write_page = |chunk: &[Entry]| {
         let name = Fingerprint::of_page(chunk).stamp(next_name());
@@ -104,8 +104,8 @@ pub(super) fn compose(
     let name = ManifestName { name: next_name(), generation: change.generation };
     let manifest = Arc::new(Manifest {
         name: Some(name),
-        written_at: situation.latest,
-        description: (situation.describe)(),
+        written_at: cx.latest,
+        description: (cx.describe)(),
         start,
         cleaned_to: change.cleaned_to,
         pages: full,

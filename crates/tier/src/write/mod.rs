@@ -16,14 +16,14 @@ mod takeover;
 pub use rebuild::Rebuild;
 
 use crate::format::manifest::{Entry, Manifest, after};
-use crate::format::names::Place;
+use crate::format::names::TierPartition;
 use crate::gc::collector::Collector;
 use crate::gc::orphans::Orphans;
-use crate::step::action::{Action, Asker, Outbox};
-use crate::step::context::{Facts, Situation};
+use crate::step::action::{Action, Outbox, Requester};
+use crate::step::context::{Facts, StepContext};
 use crate::store::failure::Failure;
 use crate::store::request::{Answer, Task};
-use crate::store::retry::Line;
+use crate::store::retry::RetryingRequest;
 use crate::write::cleaner::Cleaner;
 use crate::write::scrubber::Scrubber;
 use base::{EndOffset, Instant, LeaderEpoch, Rng, planted};
@@ -45,10 +45,10 @@ type Pages = BTreeMap<ObjectName, Arc<Vec<Entry>>>;
 
 #[derive(Debug)]
 pub(crate) struct Writer {
-    place: Place,
+    place: TierPartition,
     epoch: LeaderEpoch,
     rng: Rng,
-    line: Line,
+    request: RetryingRequest,
     takeover: Takeover,
     /// The store may have commits that the metadata lack.
     may_be_stale: bool,
@@ -67,7 +67,7 @@ pub(crate) struct Writer {
     uploads: BTreeSet<ObjectName>,
     is_published: bool,
     pages: Pages,
-    pager: Line,
+    pager: RetryingRequest,
     /// Those that were missing or corrupt since the last commit.
     unreadable_pages: BTreeSet<ObjectName>,
     lost_page: Option<Box<LostPage>>,
@@ -88,12 +88,12 @@ pub(crate) struct Writer {
 }
 
 impl Writer {
-    pub(crate) fn new(place: Place, epoch: LeaderEpoch, seed: u64) -> Self {
+    pub(crate) fn new(place: TierPartition, epoch: LeaderEpoch, seed: u64) -> Self {
         Self {
             place,
             epoch,
             rng: Rng::new(seed),
-            line: Line::default(),
+            request: RetryingRequest::default(),
             takeover: Takeover::Begun,
             may_be_stale: false,
             rebuilder: None,
@@ -107,7 +107,7 @@ impl Writer {
             uploads: BTreeSet::new(),
             is_published: false,
             pages: Pages::new(),
-            pager: Line::default(),
+            pager: RetryingRequest::default(),
             unreadable_pages: BTreeSet::new(),
             lost_page: None,
             reading: ObjectName::default(),
@@ -130,16 +130,16 @@ impl Writer {
         let suspects = &self.collector.suspects;
         let suspected =
             |is_local| suspects.losses().filter(move |lost| facts.has_records_of(lost) == is_local);
-        let lines = [
-            &self.line,
+        let requests = [
+            &self.request,
             &self.pager,
-            &self.collector.line,
-            &self.cleaner.line,
-            &self.scrubber.line,
-            &suspects.line,
-            &self.orphans.line,
+            &self.collector.request,
+            &self.cleaner.request,
+            &self.scrubber.request,
+            &suspects.request,
+            &self.orphans.request,
         ]
-        .map(|line| &line.failure);
+        .map(|request| &request.failure);
         // After the loss of a store, the data objects tell more than the manifest.
         let manifest = self.collector.lost_manifest.as_ref().filter(|_| self.collector.lost.is_empty());
         let others = [
@@ -151,12 +151,12 @@ impl Writer {
             suspected(true).next(),
             suspects.refused().map(|(_, failure)| failure),
             manifest,
-            self.any_rebuilder().and_then(|rebuilder| rebuilder.line.failure.as_ref()),
+            self.any_rebuilder().and_then(|rebuilder| rebuilder.request.failure.as_ref()),
             self.collector.unreadable.as_ref(),
             self.collector.unlisted.as_ref(),
             self.reuploads.failure.as_ref(),
         ];
-        lines.into_iter().flatten().chain(others.into_iter().flatten())
+        requests.into_iter().flatten().chain(others.into_iter().flatten())
     }
 
     fn any_rebuilder(&self) -> Option<&Rebuilder> {
@@ -181,55 +181,55 @@ impl Writer {
         self.scrubber.next_read(&self.manifest, &mut self.collector, now)
     }
 
-    pub(crate) fn step(&mut self, situation: &Situation<'_>, out: &mut Outbox<'_>) {
-        let serves = situation.facts.leads_in == Some(self.epoch);
-        let Some(point) = situation.point else {
-            if serves && !situation.facts.relies {
-                out.push(Action::Propose(TierAction::Trim(situation.facts.log_start)));
+    pub(crate) fn step(&mut self, cx: &StepContext<'_>, out: &mut Outbox<'_>) {
+        let serves = cx.facts.leads_in == Some(self.epoch);
+        let Some(point) = cx.point else {
+            if serves && !cx.facts.relies {
+                out.push(Action::Propose(TierAction::Trim(cx.facts.log_start)));
             }
             return;
         };
-        self.note_commit(point, situation, out);
+        self.note_commit(point, cx, out);
         if self.term.is_none() && point.claim == self.token {
             self.term = Some(point.term);
         }
         self.is_obsolete |= self.term.is_some() && point.claim != self.token;
         self.is_obsolete |= self.takeover == Takeover::Complete && point.manifest != self.committed;
         let lacking = self.manifest.tail.end.max(point.start)..point.end;
-        self.is_obsolete |= self.is_rebuilt && !lacking.is_empty() && !situation.facts.has_locally(&lacking);
+        self.is_obsolete |= self.is_rebuilt && !lacking.is_empty() && !cx.facts.has_locally(&lacking);
         // Without a controller, that term is probably its successor's.
-        self.is_obsolete |= self.is_overtaken(point) && situation.has_controller;
+        self.is_obsolete |= self.is_overtaken(point) && cx.has_controller;
         if self.is_obsolete || self.is_overtaken(point) {
             return;
         }
-        let start = self.next_start(point, situation);
+        let start = self.next_start(point, cx);
         if serves && start > point.start {
             out.push(Action::Propose(TierAction::Trim(start)));
         }
-        if !self.take_over(point, situation, out) {
+        if !self.take_over(point, cx, out) {
             return;
         }
         if self.is_rebuilt {
-            return self.drive_round(point, situation, out);
+            return self.drive_round(point, cx, out);
         }
         if !point.is_unverified {
             if !std::mem::replace(&mut self.is_published, true) {
                 out.push(Action::Publish(self.manifest.clone()));
             }
-            self.collector.step((self.place, &self.manifest), situation, out);
+            self.collector.step((self.place, &self.manifest), cx, out);
             // The rebuild of a page may take an orphan in place of a lost object.
             if serves && self.lost_page.is_none() {
-                self.orphans.step((self.place, &self.manifest), &mut self.collector, situation, out);
+                self.orphans.step((self.place, &self.manifest), &mut self.collector, cx, out);
             }
-            self.rebuild_page(point, situation, out);
-            self.collector.suspects.step(self.place, situation, out);
-            self.scrubber.step(point, self.collector.suspects.are_flagged(), situation, out);
+            self.rebuild_page(point, cx, out);
+            self.collector.suspects.step(self.place, cx, out);
+            self.scrubber.step(point, self.collector.suspects.are_flagged(), cx, out);
         }
         if serves {
-            self.maintain(situation, out);
+            self.maintain(cx, out);
         }
         if serves || point.is_unverified {
-            self.drive_round(point, situation, out);
+            self.drive_round(point, cx, out);
         }
     }
 
@@ -240,29 +240,29 @@ impl Writer {
     }
 
     fn request(&mut self, task: Task, out: &mut Outbox<'_>) {
-        out.start(&mut self.line, Action::Request(Asker::Writer, task));
+        out.start(&mut self.request, Action::Request(Requester::Writer, task));
     }
 
-    pub(crate) fn answered(&mut self, asker: Asker, result: Result<Answer, Failure>, now: Instant) {
-        match asker {
-            Asker::Collector => self.collector.answered(self.place, result, now),
-            Asker::Cleaner => self.cleaner.answered(result, now),
-            Asker::Scrubber => self.scrubber.read(result, now),
-            Asker::Checkpoint => self.scrubber.checkpoint_answered(result, now),
-            Asker::Suspects => self.collector.suspects.answered(result.map(drop), now),
-            Asker::Upload(name) => self.uploaded(name, result.map(drop), now),
-            Asker::Rebuilder(Some(_)) => {
+    pub(crate) fn answered(&mut self, requester: Requester, result: Result<Answer, Failure>, now: Instant) {
+        match requester {
+            Requester::Collector => self.collector.answered(self.place, result, now),
+            Requester::Cleaner => self.cleaner.answered(result, now),
+            Requester::Scrubber => self.scrubber.read(result, now),
+            Requester::Checkpoint => self.scrubber.checkpoint_answered(result, now),
+            Requester::Suspects => self.collector.suspects.answered(result.map(drop), now),
+            Requester::Upload(name) => self.uploaded(name, result.map(drop), now),
+            Requester::Rebuilder(Some(_)) => {
                 if let Some(lost) = &mut self.lost_page {
                     lost.rebuilder.answered(result, now);
                 }
             }
-            Asker::Rebuilder(None) => {
+            Requester::Rebuilder(None) => {
                 if let Some(rebuilder) = &mut self.rebuilder {
                     rebuilder.answered(result, now);
                 }
             }
-            Asker::Orphans => self.orphans.answered(result, now),
-            Asker::Pager => {
+            Requester::Orphans => self.orphans.answered(result, now),
+            Requester::Pager => {
                 self.unreadable_pages
                     .extend(result.as_ref().is_err_and(Failure::is_loss).then_some(self.reading));
                 if let Some(Answer::Page(entries)) = self.pager.end(result, now) {
@@ -270,7 +270,7 @@ impl Writer {
                     self.pager.succeed();
                 }
             }
-            Asker::Writer | Asker::Keeper | Asker::Settler => {
+            Requester::Writer | Requester::LocalRetention | Requester::OutcomeLookup => {
                 if self.takeover == Takeover::Complete {
                     return self.round_answered(result, now);
                 }
@@ -289,7 +289,7 @@ impl Writer {
             .copied();
         if let Some(page) = absent.filter(|_| self.pager.is_free(now)) {
             self.reading = page.name;
-            out.start(&mut self.pager, Action::Request(Asker::Pager, Task::ReadPage(page)));
+            out.start(&mut self.pager, Action::Request(Requester::Pager, Task::ReadPage(page)));
         }
         absent.is_none()
     }
@@ -299,27 +299,23 @@ impl Writer {
         &mut self,
         is_needed: impl Fn(&Entry) -> bool,
         is_dropped: impl Fn(&Entry) -> bool,
-        situation: &Situation<'_>,
+        cx: &StepContext<'_>,
         out: &mut Outbox<'_>,
     ) -> bool {
         let lost = self.unreadable_pages.clone();
         let is_listed = |page: &Entry| is_dropped(page) && !lost.contains(&page.name);
-        self.load_pages(|page| is_needed(page) || is_listed(page), situation.now.mono, out)
+        self.load_pages(|page| is_needed(page) || is_listed(page), cx.now.mono, out)
     }
 
     /// Reads the page that retention needs, and drives compaction.
-    fn maintain(&mut self, situation: &Situation<'_>, out: &mut Outbox<'_>) {
-        let (config, now) = (&situation.facts.config, situation.now.mono);
+    fn maintain(&mut self, cx: &StepContext<'_>, out: &mut Outbox<'_>) {
+        let (config, now) = (&cx.facts.config, cx.now.mono);
         if self.round.is_none() {
             if !self.reuploads.is_paused(now)
-                && self.cleaner.is_due(&self.manifest, situation)
+                && self.cleaner.is_due(&self.manifest, cx)
                 && self.load_pages(|_| true, now, out)
             {
-                self.cleaner.begin(
-                    &self.manifest,
-                    &compose::all_entries(&self.manifest, &self.pages),
-                    situation,
-                );
+                self.cleaner.begin(&self.manifest, &compose::all_entries(&self.manifest, &self.pages), cx);
             } else if config.cleanup.delete
                 && (config.retention.is_some() || config.retention_bytes.is_some())
             {
@@ -327,15 +323,15 @@ impl Writer {
                 self.load_pages(|page| Some(*page) == first, now, out);
             }
         }
-        self.cleaner.step(situation, out);
+        self.cleaner.step(cx, out);
     }
 
     /// The log start that DeleteRecords and retention ask for.
-    fn next_start(&self, point: &TierPoint, situation: &Situation<'_>) -> EndOffset {
-        let facts = situation.facts;
+    fn next_start(&self, point: &TierPoint, cx: &StepContext<'_>) -> EndOffset {
+        let facts = cx.facts;
         // Retention has deleted more on this replica than on the first leader of the tier.
         let local_start = (!point.has_records() && !facts.relies).then_some(facts.local_start);
-        let expired_to = self.expired_to(point, situation);
+        let expired_to = self.expired_to(point, cx);
         [Some(facts.wanted_start), local_start, expired_to].into_iter().flatten().fold(point.start, Ord::max)
     }
 
@@ -343,7 +339,7 @@ impl Writer {
     fn expired_to(
         &self,
         point: &TierPoint,
-        Situation { facts, now, .. }: &Situation<'_>,
+        StepContext { facts, now, .. }: &StepContext<'_>,
     ) -> Option<EndOffset> {
         let (config, manifest) = (&facts.config, &self.manifest);
         if !config.cleanup.delete || facts.tier_end != point.end {

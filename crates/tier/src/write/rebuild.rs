@@ -9,11 +9,11 @@ use crate::format::garbage_list::GarbageList;
 use crate::format::lineage::{may_follow, reused_terms};
 use crate::format::manifest::{Entry, Manifest, Tail};
 use crate::format::replay::{Replay, Replayed, cover};
-use crate::step::action::{Action, Asker, Inspection, Outbox};
-use crate::step::context::{Facts, Situation};
+use crate::step::action::{Action, Inspection, Outbox, Requester};
+use crate::step::context::{Facts, StepContext};
 use crate::store::failure::Failure;
 use crate::store::request::{Answer, Task};
-use crate::store::retry::Line;
+use crate::store::retry::RetryingRequest;
 use base::{EndOffset, Instant, LeaderEpoch, Span, planted};
 use cluster::tier::{ObjectName, TierPoint};
 use std::collections::BTreeMap;
@@ -58,7 +58,7 @@ struct Plan {
 
 #[derive(Debug)]
 pub(super) struct Rebuilder {
-    pub(super) line: Line,
+    pub(super) request: RetryingRequest,
     pub(super) state: Rebuild,
     pub(super) result: Option<Manifest>,
     /// The lost page, whose objects all have lower names. `None` for a manifest.
@@ -153,7 +153,7 @@ fn local_epoch(facts: &Facts, end: EndOffset) -> Option<LeaderEpoch> {
 }
 
 /// Whether an unclean election or a failback has replaced the last record before a tail.
-fn is_discarded(tail: &Tail, point: &TierPoint, Situation { facts, cut, .. }: &Situation<'_>) -> bool {
+fn is_discarded(tail: &Tail, point: &TierPoint, StepContext { facts, cut, .. }: &StepContext<'_>) -> bool {
     let committed = Some(point.last_epoch).filter(|it| *it != LeaderEpoch::UNKNOWN && tail.end == point.end);
     committed.or_else(|| local_epoch(facts, tail.end)).is_some_and(|epoch| last_epoch(tail) != Some(epoch))
         || super::cut::discards(*cut, tail.end, last_epoch(tail))
@@ -162,7 +162,7 @@ fn is_discarded(tail: &Tail, point: &TierPoint, Situation { facts, cut, .. }: &S
 impl Rebuilder {
     pub(super) fn new() -> Self {
         Self {
-            line: Line::default(),
+            request: RetryingRequest::default(),
             state: Rebuild::Running(EndOffset::ZERO),
             result: None,
             page: None,
@@ -186,11 +186,11 @@ impl Rebuilder {
     pub(super) fn step(
         &mut self,
         (point, garbage): (&TierPoint, &GarbageList),
-        situation: &Situation<'_>,
+        cx: &StepContext<'_>,
         out: &mut Outbox<'_>,
     ) {
-        let now = situation.now.mono;
-        if !self.line.is_free(now) || self.result.is_some() {
+        let now = cx.now.mono;
+        if !self.request.is_free(now) || self.result.is_some() {
             return;
         }
         if self.plan.take_if(|plan| plan.start != point.start).is_some() {
@@ -204,19 +204,19 @@ impl Rebuilder {
             Some(task) => Some(task),
             None => {
                 let mut plan = self.plan.take().unwrap_or_else(|| self.plan(point, garbage));
-                if plan.log.is_none() && situation.facts.leads_in.is_some() {
+                if plan.log.is_none() && cx.facts.leads_in.is_some() {
                     let end = self.plan.insert(plan).later.map_or(point.end, |later| later.end);
-                    return out.start(&mut self.line, Action::Inspect(EndOffset(end.0 - 1)));
+                    return out.start(&mut self.request, Action::Inspect(EndOffset(end.0 - 1)));
                 }
-                self.check_answer(&mut plan, point, situation);
-                let task = self.advance(&plan, point, situation);
+                self.check_answer(&mut plan, point, cx);
+                let task = self.advance(&plan, point, cx);
                 self.plan = Some(plan);
                 task
             }
         };
         if let Some(task) = task {
             self.blocked_since = None;
-            out.start(&mut self.line, Action::Request(Asker::Rebuilder(self.page), task));
+            out.start(&mut self.request, Action::Request(Requester::Rebuilder(self.page), task));
         }
     }
 
@@ -229,13 +229,13 @@ impl Rebuilder {
     }
 
     /// Accepts the object that has been replayed, or ends the chain before it.
-    fn check_answer(&mut self, plan: &mut Plan, point: &TierPoint, situation: &Situation<'_>) {
+    fn check_answer(&mut self, plan: &mut Plan, point: &TierPoint, cx: &StepContext<'_>) {
         let Some(answer) = self.answer.take() else { return };
         let replayed = if let Answer::Replayed(replayed) = answer { Some(*replayed) } else { None };
         if plan.later.take().is_some() {
             plan.is_refused |= !plan.log.as_ref().is_some_and(|log| {
                 log.is_repaired
-                    || replayed.map_or(log.batch.is_some(), |it| log.has(&it.last_batch, situation.facts))
+                    || replayed.map_or(log.batch.is_some(), |it| log.has(&it.last_batch, cx.facts))
             });
             return;
         }
@@ -245,8 +245,8 @@ impl Rebuilder {
                 .get(self.replayed.len() + 1)
                 .filter(|next| next.name > entry.name && next.first == last_batch.end_offset());
             next.is_none_or(|next| may_follow(next.name, last_epoch(tail)))
-                && !is_discarded(tail, point, situation)
-                && !self.may_be_orphan(plan, entry, tail, situation.facts)
+                && !is_discarded(tail, point, cx)
+                && !self.may_be_orphan(plan, entry, tail, cx.facts)
         };
         if let Some(Replayed { entry, tail, .. }) = replayed.filter(is_accepted) {
             // Compaction removes the first records of transactions.
@@ -255,10 +255,8 @@ impl Rebuilder {
             (self.state, self.tail) = (Rebuild::Running(tail.end), tail);
         } else if let Some(entry) = plan.chain.split_off(self.replayed.len()).first() {
             plan.holes.insert(0, entry.first.max(plan.start)..entry.end);
-            if let Some(last) = self
-                .replayed
-                .last()
-                .filter(|last| self.may_be_orphan(plan, last, &self.tail, situation.facts))
+            if let Some(last) =
+                self.replayed.last().filter(|last| self.may_be_orphan(plan, last, &self.tail, cx.facts))
             {
                 plan.holes.insert(0, last.first.max(plan.start)..last.end);
             }
@@ -273,10 +271,10 @@ impl Rebuilder {
             && self.footers.newest_manifest < Some(entry.name)
     }
 
-    fn advance(&mut self, plan: &Plan, point: &TierPoint, situation: &Situation<'_>) -> Option<Task> {
-        let Situation { facts, now, .. } = *situation;
+    fn advance(&mut self, plan: &Plan, point: &TierPoint, cx: &StepContext<'_>) -> Option<Task> {
+        let StepContext { facts, now, .. } = *cx;
         let replay = |entry, tail| {
-            Some(Task::Replay(Replay::new(entry, tail, situation.latest, facts.producer_expiration).into()))
+            Some(Task::Replay(Replay::new(entry, tail, cx.latest, facts.producer_expiration).into()))
         };
         if let Some(later) = plan.later {
             return replay(later, Tail::default());
@@ -312,7 +310,7 @@ impl Rebuilder {
     }
 
     pub(super) fn inspected(&mut self, inspection: Inspection) {
-        self.line.is_busy = false;
+        self.request.is_busy = false;
         if let Some(plan) = &mut self.plan {
             plan.log = Some(inspection);
         }
@@ -321,8 +319,8 @@ impl Rebuilder {
     pub(super) fn answered(&mut self, result: Result<Answer, Failure>, now: Instant) {
         let result =
             result.map(Some).or_else(|failure| if failure.is_loss() { Ok(None) } else { Err(failure) });
-        let Some(answer) = self.line.end(result, now) else { return };
-        self.line.succeed();
+        let Some(answer) = self.request.end(result, now) else { return };
+        self.request.succeed();
         if self.footers.next_task().is_some() {
             self.footers.answered(answer, |name| self.page.is_none_or(|page| name < page));
         } else {

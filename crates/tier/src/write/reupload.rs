@@ -6,7 +6,7 @@
 use super::{Writer, compose};
 use crate::format::manifest::{Entry, after};
 use crate::step::action::Outbox;
-use crate::step::context::{Facts, Situation};
+use crate::step::context::{Facts, StepContext};
 use crate::store::failure::Failure;
 use base::{Instant, Span, planted};
 use cluster::tier::ObjectName;
@@ -28,7 +28,7 @@ pub(super) struct Lost {
 #[derive(Debug, Default)]
 pub(crate) struct Reuploads {
     /// Why the local copy of an object is not deleted.
-    pub(crate) of_keeper: Option<Failure>,
+    pub(crate) of_retention: Option<Failure>,
     /// The objects that the log has not reproduced, and when that was tried. Bounded by the size of the log.
     pub(super) impossible: BTreeMap<ObjectName, Instant>,
     /// Why the last replacements were given up, until others are committed or none is needed.
@@ -76,12 +76,12 @@ impl Writer {
     /// The objects for the next round, by offset. None until all pages are in memory.
     pub(super) fn plan_reuploads(
         &mut self,
-        Situation { facts, now, .. }: &Situation<'_>,
+        StepContext { facts, now, .. }: &StepContext<'_>,
         out: &mut Outbox<'_>,
     ) -> VecDeque<Lost> {
         let is_due =
             |name| self.reuploads.impossible.get(&name).is_none_or(|at| now.mono.since(*at) >= RETRY_AFTER);
-        let found = self.reuploads.of_keeper.iter().chain(&self.cleaner.line.failure);
+        let found = self.reuploads.of_retention.iter().chain(&self.cleaner.request.failure);
         let wanted: Vec<_> =
             (found.chain(self.swept_losses(facts).1).chain(self.collector.suspects.losses()))
                 .filter(|failure| local_object(failure, facts).is_some_and(is_due))

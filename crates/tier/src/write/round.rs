@@ -9,8 +9,8 @@ use super::{Writer, cut};
 use crate::format::lineage::linked;
 use crate::format::manifest::{Entry, Tail, after};
 use crate::format::object::Object;
-use crate::step::action::{Action, Asker, Built, Outbox, UploadPlan};
-use crate::step::context::Situation;
+use crate::step::action::{Action, Built, Outbox, Requester, UploadPlan};
+use crate::step::context::StepContext;
 use crate::store::failure::Failure;
 use crate::store::request::{Answer, Task};
 use base::{EndOffset, Instant, Span, hit, planted};
@@ -84,15 +84,15 @@ impl Round {
     }
 }
 
-fn interval(situation: &Situation<'_>) -> Span {
-    let usual = situation.settings.commit_interval;
-    if situation.facts.is_pressed { usual.min(PRESSED_INTERVAL) } else { usual }
+fn interval(cx: &StepContext<'_>) -> Span {
+    let usual = cx.settings.commit_interval;
+    if cx.facts.is_pressed { usual.min(PRESSED_INTERVAL) } else { usual }
 }
 
 impl Writer {
     /// How far the log is to be uploaded now.
-    fn upload_target(&mut self, point: &TierPoint, situation: &Situation<'_>) -> EndOffset {
-        let Situation { facts, now, settings, .. } = situation;
+    fn upload_target(&mut self, point: &TierPoint, cx: &StepContext<'_>) -> EndOffset {
+        let StepContext { facts, now, settings, .. } = cx;
         let config = &facts.config;
         if facts.stable_end <= point.end
             || config.tiering.is_copy_disabled
@@ -113,38 +113,38 @@ impl Writer {
     }
 
     /// An import applies the manifest's settings, so an outdated retention would delete records.
-    fn has_topic_changed(&mut self, point: &TierPoint, situation: &Situation<'_>) -> bool {
-        if !point.has_records() || situation.now.mono.since(self.described_at) < DESCRIBE_EVERY {
+    fn has_topic_changed(&mut self, point: &TierPoint, cx: &StepContext<'_>) -> bool {
+        if !point.has_records() || cx.now.mono.since(self.described_at) < DESCRIBE_EVERY {
             return false;
         }
-        let has_changed = (situation.describe)().differs_from(&self.manifest.description);
+        let has_changed = (cx.describe)().differs_from(&self.manifest.description);
         if !has_changed {
-            self.described_at = situation.now.mono;
+            self.described_at = cx.now.mono;
         }
         has_changed
     }
 
-    fn begin_round(&mut self, point: &TierPoint, situation: &Situation<'_>, out: &mut Outbox<'_>) {
-        let (now, target) = (situation.now.mono, self.upload_target(point, situation));
+    fn begin_round(&mut self, point: &TierPoint, cx: &StepContext<'_>, out: &mut Outbox<'_>) {
+        let (now, target) = (cx.now.mono, self.upload_target(point, cx));
         let has_other_work = self.has_expired(point)
             || point.is_unverified
             || self.collector.wants_commit
             || self.cleaner.is_running()
-            || self.has_topic_changed(point, situation);
+            || self.has_topic_changed(point, cx);
         let lost = if point.is_unverified || self.is_rebuilt {
             VecDeque::new()
         } else {
-            self.plan_reuploads(situation, out)
+            self.plan_reuploads(cx, out)
         };
         if target <= point.end && !has_other_work && lost.is_empty() {
-            if self.line.is_free(now) {
-                self.line.succeed();
+            if self.request.is_free(now) {
+                self.request.succeed();
             }
             return;
         }
         let has_losses = !lost.is_empty() || self.collector.lost_manifest.is_some();
-        let pause = if has_losses { interval(situation).min(PRESSED_INTERVAL) } else { interval(situation) };
-        if self.last_round.is_some_and(|last| now.since(last) < pause) || !self.line.is_free(now) {
+        let pause = if has_losses { interval(cx).min(PRESSED_INTERVAL) } else { interval(cx) };
+        if self.last_round.is_some_and(|last| now.since(last) < pause) || !self.request.is_free(now) {
             return;
         }
         if self.term.is_none() {
@@ -156,7 +156,7 @@ impl Writer {
         } else {
             self.manifest.tail.clone()
         };
-        if target >= situation.facts.stable_end {
+        if target >= cx.facts.stable_end {
             self.waiting_since = Some(now);
         }
         if !lost.is_empty() {
@@ -169,33 +169,37 @@ impl Writer {
             base,
             // Replicas have compacted their logs to different offsets. If another one continued the upload, it could lack the
             // tombstone of a value that this one has uploaded.
-            is_atomic: self.is_rebuilt || (situation.facts.config.cleanup.compact && !point.has_records()),
+            is_atomic: self.is_rebuilt || (cx.facts.config.cleanup.compact && !point.has_records()),
             is_closed: false,
             is_building: false,
             lost,
             uploads: Vec::new(),
             cleaned_to: None,
-            stage: if self.line.failure.is_some() || has_losses { Stage::Probing } else { Stage::Uploading },
+            stage: if self.request.failure.is_some() || has_losses {
+                Stage::Probing
+            } else {
+                Stage::Uploading
+            },
         });
     }
 
-    pub(super) fn drive_round(&mut self, point: &TierPoint, situation: &Situation<'_>, out: &mut Outbox<'_>) {
+    pub(super) fn drive_round(&mut self, point: &TierPoint, cx: &StepContext<'_>, out: &mut Outbox<'_>) {
         if self.round.is_none() {
-            self.begin_round(point, situation, out);
+            self.begin_round(point, cx, out);
         }
-        self.upload(point, situation, out);
-        let now = situation.now.mono;
-        let Some(round) = self.round.as_ref().filter(|_| self.line.is_free(now)) else { return };
+        self.upload(point, cx, out);
+        let now = cx.now.mono;
+        let Some(round) = self.round.as_ref().filter(|_| self.request.is_free(now)) else { return };
         let task = match &round.stage {
             Stage::Uploading => return,
             Stage::Probing | Stage::FindingMarker => Task::ReadMarker,
             Stage::CheckingSizes => {
                 Task::CheckSizes(round.uploads.iter().map(|upload| upload.entry).collect())
             }
-            Stage::Composing => return self.compose(point, situation, out),
+            Stage::Composing => return self.compose(point, cx, out),
             Stage::ReadingBack(tasks) => match tasks.front() {
                 Some(task) => task.clone(),
-                None => return self.compose(point, situation, out),
+                None => return self.compose(point, cx, out),
             },
             Stage::Writing { composed, is_reading } => match composed.writes.front() {
                 Some([write, read]) => if *is_reading { read } else { write }.clone(),
@@ -213,13 +217,13 @@ impl Writer {
         self.manifest.units().next().is_some() && point.start > self.manifest.start
     }
 
-    fn upload(&mut self, point: &TierPoint, situation: &Situation<'_>, out: &mut Outbox<'_>) {
+    fn upload(&mut self, point: &TierPoint, cx: &StepContext<'_>, out: &mut Outbox<'_>) {
         // A full store accepts no data until that commit has made room.
         let must_commit = self.has_expired(point) && !self.is_rebuilt;
         let Some(round) = self.round.as_mut().filter(|round| matches!(round.stage, Stage::Uploading)) else {
             return;
         };
-        let is_late = situation.now.mono.since(round.began) >= interval(situation);
+        let is_late = cx.now.mono.since(round.began) >= interval(cx);
         let is_unfinished = round.tail().end < round.target || !round.lost.is_empty();
         round.cleaned_to = round.cleaned_to.or_else(|| self.cleaner.take_result());
         round.is_closed |= !is_unfinished && !round.is_building && !self.cleaner.is_running();
@@ -229,7 +233,7 @@ impl Writer {
         if round.is_closed {
             if !round.is_building && round.uploads.iter().all(|upload| upload.is_stored) {
                 round.stage = Stage::FindingMarker;
-                let has_failed = self.line.failure.is_some() && is_unfinished && round.uploads.is_empty();
+                let has_failed = self.request.failure.is_some() && is_unfinished && round.uploads.is_empty();
                 if self.is_rebuilt && is_unfinished {
                     // The next round continues after these uploads.
                     let manifest = Arc::make_mut(&mut self.manifest);
@@ -246,13 +250,13 @@ impl Writer {
                 round.cleaned_to = None;
                 self.cleaner.abandon();
             }
-        } else if !situation.may_upload && (may_build || self.cleaner.has_replacement()) {
+        } else if !cx.may_upload && (may_build || self.cleaner.has_replacement()) {
             out.push(Action::AwaitRoom);
         } else if let Some(object) = self.cleaner.take_replacement() {
             self.add_upload(Upload::new(*object.entry(), None), object)
                 .into_iter()
                 .for_each(|action| out.push(action));
-            self.cleaner.step(situation, out);
+            self.cleaner.step(cx, out);
         } else if may_build {
             round.is_building = true;
             let (tail, to) = match round.lost.front() {
@@ -273,7 +277,7 @@ impl Writer {
             self.uploads.pop_first();
         }
         self.round.as_mut()?.uploads.push(upload);
-        Some(Action::Request(Asker::Upload(name), Task::WriteObject(name, object)))
+        Some(Action::Request(Requester::Upload(name), Task::WriteObject(name, object)))
     }
 
     pub(crate) fn built(&mut self, result: Result<Option<Built>, Failure>, now: Instant) -> Option<Action> {
@@ -298,7 +302,7 @@ impl Writer {
             Ok(None) => round.target = round.tail().end,
             Err(failure) => {
                 round.is_closed = true;
-                self.line.fail(failure, now);
+                self.request.fail(failure, now);
             }
         }
         None
@@ -315,7 +319,7 @@ impl Writer {
             self.cleaner.abandon();
         }
         (round.is_closed, self.collector.wants_commit, self.last_round) = (true, true, None);
-        self.line.fail(failure, now);
+        self.request.fail(failure, now);
     }
 
     fn abandon_round(&mut self) {
@@ -326,7 +330,7 @@ impl Writer {
 
     pub(super) fn round_answered(&mut self, result: Result<Answer, Failure>, now: Instant) {
         let is_lost = result.as_ref().is_err_and(Failure::is_loss);
-        let is_done = self.line.end(result.map_err(Failure::uncommitted), now).is_some();
+        let is_done = self.request.end(result.map_err(Failure::uncommitted), now).is_some();
         let Some(round) = &mut self.round else { return };
         match &mut round.stage {
             Stage::CheckingSizes if is_lost => self.abandon_round(),
@@ -335,7 +339,7 @@ impl Writer {
                 round.uploads.retain(|upload| upload.tail.is_some());
                 (round.cleaned_to, round.stage, self.collector.wants_commit) = (None, Stage::Composing, true);
                 self.cleaner.abandon();
-                self.line.failure.iter().for_each(|failure| self.reuploads.fail(failure.clone(), now));
+                self.request.failure.iter().for_each(|failure| self.reuploads.fail(failure.clone(), now));
             }
             Stage::Writing { is_reading, .. } if is_lost => *is_reading = false,
             _ if !is_done => {}
@@ -360,16 +364,16 @@ impl Writer {
     }
 
     /// Applies the cut of a failback to the manifest that is being adopted. False until that is done.
-    fn apply_cut(&mut self, point: &TierPoint, situation: &Situation<'_>, out: &mut Outbox<'_>) -> bool {
-        let Some(offset) = cut::pending(situation.cut, &self.manifest, point) else { return true };
-        let (last, now) = (after(&self.manifest.pages, offset).first().copied(), situation.now.mono);
-        if !self.load_changed_pages(|page| Some(*page) == last, |page| page.end > offset, situation, out) {
+    fn apply_cut(&mut self, point: &TierPoint, cx: &StepContext<'_>, out: &mut Outbox<'_>) -> bool {
+        let Some(offset) = cut::pending(cx.cut, &self.manifest, point) else { return true };
+        let (last, now) = (after(&self.manifest.pages, offset).first().copied(), cx.now.mono);
+        if !self.load_changed_pages(|page| Some(*page) == last, |page| page.end > offset, cx, out) {
             return false;
         }
         let manifest = match cut::truncated((&self.manifest, &self.pages), offset, point) {
             Ok(manifest) => manifest,
             Err(failure) => {
-                self.line.fail(failure, now);
+                self.request.fail(failure, now);
                 return false;
             }
         };
@@ -383,8 +387,8 @@ impl Writer {
         true
     }
 
-    fn compose(&mut self, point: &TierPoint, situation: &Situation<'_>, out: &mut Outbox<'_>) {
-        if !self.apply_cut(point, situation, out) {
+    fn compose(&mut self, point: &TierPoint, cx: &StepContext<'_>, out: &mut Outbox<'_>) {
+        if !self.apply_cut(point, cx, out) {
             return;
         }
         let Some(round) = &self.round else { return };
@@ -411,25 +415,25 @@ impl Writer {
             !change.replacements.is_empty()
                 || (has_moved && page.first < change.start && change.start < page.end)
         };
-        if !self.load_changed_pages(needed, |page| page.end <= change.start, situation, out) {
+        if !self.load_changed_pages(needed, |page| page.end <= change.start, cx, out) {
             return;
         }
         // A machine that is resumed from a snapshot of its memory would otherwise repeat the name of a manifest.
         let names = change.appended.iter().chain(&change.replacements).map(|entry| entry.name.random);
-        self.rng = self.rng.fork(names.fold(situation.now.mono.as_nanos(), |all, random| all ^ random));
+        self.rng = self.rng.fork(names.fold(cx.now.mono.as_nanos(), |all, random| all ^ random));
         let (manifest, pages, place) = (self.manifest.clone(), self.pages.clone(), self.place);
-        let mut composed = compose((place, &manifest, &pages), change, situation, &mut || self.next_name());
+        let mut composed = compose((place, &manifest, &pages), change, cx, &mut || self.next_name());
         if planted!(T4) {
-            self.collector.committed(std::mem::take(&mut composed.garbage), situation.now.mono);
+            self.collector.committed(std::mem::take(&mut composed.garbage), cx.now.mono);
         }
         if let Some(round) = &mut self.round {
             round.stage = Stage::Writing { composed: Box::new(composed), is_reading: false };
         }
-        self.drive_round(point, situation, out);
+        self.drive_round(point, cx, out);
     }
 
     /// Ends the round if the metadata have its manifest.
-    pub(super) fn note_commit(&mut self, point: &TierPoint, situation: &Situation<'_>, out: &mut Outbox<'_>) {
+    pub(super) fn note_commit(&mut self, point: &TierPoint, cx: &StepContext<'_>, out: &mut Outbox<'_>) {
         let is_committed = |round: &mut Round| matches!(&round.stage, Stage::Writing { composed, .. } if composed.manifest.name == point.manifest);
         let Some(Round { stage: Stage::Writing { composed, .. }, target, uploads, .. }) =
             self.round.take_if(is_committed)
@@ -444,16 +448,16 @@ impl Writer {
         let repaired: Vec<_> = repaired.chain(self.collector.lost_manifest.take()).collect();
         if !repaired.is_empty() {
             hit!(tier_uploaded_again);
-            self.cleaner.line.failure.take_if(|failure| repaired.contains(failure));
+            self.cleaner.request.failure.take_if(|failure| repaired.contains(failure));
             out.push(Action::Reuploaded(repaired));
         }
         let Composed { manifest, garbage, .. } = *composed;
-        self.collector.committed(garbage, situation.now.mono + situation.facts.config.file_delete_delay);
+        self.collector.committed(garbage, cx.now.mono + cx.facts.config.file_delete_delay);
         self.pages.retain(|name, _| manifest.pages.first().is_some_and(|page| page.name == *name));
         self.unreadable_pages.clear();
         self.pager.succeed();
         if manifest.tail.end >= target {
-            self.line.succeed();
+            self.request.succeed();
         } else {
             self.waiting_since = Some(Instant::ZERO);
         }

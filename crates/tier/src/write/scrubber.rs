@@ -4,11 +4,11 @@
 use crate::format::checkpoint::{Checkpoint, Pass};
 use crate::format::manifest::{Entry, Manifest, after};
 use crate::gc::collector::Collector;
-use crate::step::action::{Action, Asker, Outbox};
-use crate::step::context::Situation;
+use crate::step::action::{Action, Outbox, Requester};
+use crate::step::context::StepContext;
 use crate::store::failure::Failure;
 use crate::store::request::{Answer, Task};
-use crate::store::retry::Line;
+use crate::store::retry::RetryingRequest;
 use base::{Instant, Now, Span, Timestamp, hit, planted};
 use cluster::tier::{ObjectName, TierPoint};
 use std::sync::Arc;
@@ -22,13 +22,13 @@ const CLOCK_SKEW_MAX: Span = Span::from_secs(60);
 #[derive(Debug, Default)]
 pub(crate) struct Scrubber {
     /// Loads and saves the checkpoint.
-    pub(crate) line: Line,
+    pub(crate) request: RetryingRequest,
     /// Times are counted from here, so a jump of the wall clock has no effect.
     origin: Option<Now>,
     /// `None` until it is loaded.
     checkpoint: Option<Checkpoint>,
     unsaved_since: Option<Instant>,
-    reader: Line,
+    reader: RetryingRequest,
     reading: Option<Task>,
     page: Option<(ObjectName, Arc<Vec<Entry>>)>,
     /// The object of the last read, if that has failed. A commit may have replaced it meanwhile.
@@ -55,29 +55,29 @@ impl Scrubber {
         &mut self,
         point: &TierPoint,
         may_save: bool,
-        situation: &Situation<'_>,
+        cx: &StepContext<'_>,
         out: &mut Outbox<'_>,
     ) {
-        let now = situation.now.mono;
-        self.origin.get_or_insert(Now { wall: situation.latest, mono: now });
+        let now = cx.now.mono;
+        self.origin.get_or_insert(Now { wall: cx.latest, mono: now });
         let (time, age) = (self.time(now), self.age(now));
         if !point.has_records() {
             self.checkpoint = Some(Checkpoint { checked_at: Some(time), pass: None });
-            return self.line.succeed();
+            return self.request.succeed();
         }
         let mut task = Some(Task::ReadCheckpoint);
         if let Some(checkpoint) = &mut self.checkpoint {
             let has_waited = |since| checkpoint.pass.is_none() || now.since(since) >= SAVE_EVERY;
             let saves = may_save && self.unsaved_since.is_some_and(has_waited);
             task = saves.then_some(Task::WriteCheckpoint(*checkpoint));
-            if situation.settings.scrub_interval.is_some_and(|every| age.is_none_or(|age| age >= every)) {
+            if cx.settings.scrub_interval.is_some_and(|every| age.is_none_or(|age| age >= every)) {
                 checkpoint.pass.get_or_insert(Pass { began: time, next: point.start, end: point.end });
             }
             checkpoint.pass.iter_mut().for_each(|pass| pass.next = pass.next.max(point.start));
         }
-        if let Some(task) = task.filter(|_| self.line.is_free(now)) {
+        if let Some(task) = task.filter(|_| self.request.is_free(now)) {
             self.unsaved_since = None;
-            out.start(&mut self.line, Action::Request(Asker::Checkpoint, task));
+            out.start(&mut self.request, Action::Request(Requester::Checkpoint, task));
         }
     }
 
@@ -85,7 +85,7 @@ impl Scrubber {
         let result =
             result.or_else(|failure| if failure.is_loss() { Ok(Answer::Done) } else { Err(failure) });
         let latest = Some(self.time(now).plus(CLOCK_SKEW_MAX));
-        let found = match self.line.end(result, now) {
+        let found = match self.request.end(result, now) {
             Some(Answer::Checkpoint(it)) if it.checked_at.max(it.pass.map(|pass| pass.began)) <= latest => it,
             Some(_) => Checkpoint::default(),
             None => {
@@ -96,7 +96,7 @@ impl Scrubber {
             }
         };
         self.checkpoint.get_or_insert(found);
-        self.line.succeed();
+        self.request.succeed();
     }
 
     /// The next read of the present pass. The node asks for it when its rate allows.

@@ -7,7 +7,7 @@ use crate::format::garbage_list::GarbageList;
 use crate::format::manifest::Manifest;
 use crate::format::names::{parse_manifest_path, parse_object_path};
 use crate::step::action::{Action, Inspection, Outbox};
-use crate::step::context::Situation;
+use crate::step::context::StepContext;
 use crate::store::failure::{Failure, FailureKind};
 use crate::store::request::{Answer, Task};
 use base::{Instant, Span, hit, planted};
@@ -41,21 +41,21 @@ impl Writer {
     pub(super) fn take_over(
         &mut self,
         point: &TierPoint,
-        situation: &Situation<'_>,
+        cx: &StepContext<'_>,
         out: &mut Outbox<'_>,
     ) -> bool {
-        let now = situation.now.mono;
+        let now = cx.now.mono;
         let is_complete = self.takeover == Takeover::Complete;
-        self.rebuilder.take_if(|it| is_complete && !it.line.is_busy);
+        self.rebuilder.take_if(|it| is_complete && !it.request.is_busy);
         if let Some(rebuilder) =
             self.rebuilder.as_mut().filter(|_| !is_complete && !self.may_be_stale && point.has_records())
         {
-            rebuilder.step((point, &GarbageList::default()), situation, out);
+            rebuilder.step((point, &GarbageList::default()), cx, out);
         }
         let task = match &self.takeover {
             Takeover::Complete => return true,
-            _ if !self.line.is_free(now) => return false,
-            Takeover::Begun | Takeover::MarkerWritten if situation.has_marker => Task::ReadMarker,
+            _ if !self.request.is_free(now) => return false,
+            Takeover::Begun | Takeover::MarkerWritten if cx.has_marker => Task::ReadMarker,
             Takeover::Begun => Task::WriteMarker,
             Takeover::MarkerWritten => {
                 out.push(Action::Propose(TierAction::Marker));
@@ -72,7 +72,8 @@ impl Writer {
                 let has_later = listed.iter().any(is_later);
                 self.may_be_stale = has_later || point.is_unverified || self.highest_term > point.term;
                 // A manifest that is lost is not needed once its records are deleted, unless the store has a later one.
-                let is_corrupt = self.line.failure.as_ref().is_some_and(|it| it.kind == FailureKind::Damaged);
+                let is_corrupt =
+                    self.request.failure.as_ref().is_some_and(|it| it.kind == FailureKind::Damaged);
                 let is_missing = point.manifest.is_some_and(|own| !listed.contains(&own));
                 let is_lost = !point.has_records() && !has_later && (is_missing || is_corrupt);
                 match self.choose(listed, newest, point) {
@@ -85,7 +86,7 @@ impl Writer {
                     }
                     Err(failure) => {
                         self.takeover = Takeover::Begun;
-                        self.line.fail_until(failure, now + RECHECK_STOP_AFTER);
+                        self.request.fail_until(failure, now + RECHECK_STOP_AFTER);
                         return false;
                     }
                 }
@@ -101,7 +102,7 @@ impl Writer {
     fn continue_with(&mut self, manifest: Arc<Manifest>) -> Takeover {
         self.collector.list.add(manifest.garbage.iter().flat_map(GarbageList::names));
         self.manifest = manifest;
-        self.line.succeed();
+        self.request.succeed();
         Takeover::Complete
     }
 
@@ -131,14 +132,14 @@ impl Writer {
 
     pub(super) fn takeover_answered(&mut self, result: Result<Answer, Failure>, now: Instant) {
         let stage = std::mem::replace(&mut self.takeover, Takeover::Begun);
-        self.takeover = match (stage, self.line.end(result, now)) {
+        self.takeover = match (stage, self.request.end(result, now)) {
             (Takeover::Begun, Some(Answer::Done)) => Takeover::MarkerWritten,
             (Takeover::MarkerWritten, Some(Answer::Done)) => Takeover::MarkerFound,
             (Takeover::MarkerFound, Some(Answer::Listing(listed))) => {
                 Takeover::Listed(self.note_listing(&listed))
             }
             (_, Some(Answer::Manifest(manifest))) => self.continue_with(manifest),
-            (Takeover::Listed(_), None) if self.line.failure.as_ref().is_some_and(Failure::is_loss) => {
+            (Takeover::Listed(_), None) if self.request.failure.as_ref().is_some_and(Failure::is_loss) => {
                 self.manifest_lost()
             }
             _ => Takeover::Begun,
@@ -166,7 +167,7 @@ impl Writer {
         let Some(manifest) = rebuilder.result.take_if(|_| !self.may_be_stale) else { return Takeover::Begun };
         hit!(tier_manifest_rebuilt);
         self.is_rebuilt = true;
-        self.collector.lost_manifest = self.line.failure.take();
+        self.collector.lost_manifest = self.request.failure.take();
         self.collector.wants_commit = true;
         self.continue_with(Arc::new(manifest))
     }

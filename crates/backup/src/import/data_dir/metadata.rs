@@ -10,7 +10,7 @@ use cluster::config::{Cut, Cuts, Overrides, ResourceKind, manifest_settings};
 use cluster::controller::OTTLA_VERSION;
 use cluster::tier::{ManifestName, Tier, TierId};
 use std::collections::BTreeSet;
-use tier::Place;
+use tier::TierPartition;
 
 /// From this level on, every release registers `log.cleanup.policy`.
 const REGISTERED_POLICY_LEVEL: i16 = 8;
@@ -141,10 +141,10 @@ impl DataDir {
     }
 
     /// Their log start offsets.
-    pub(in crate::import) fn tier_starts(&self) -> impl Iterator<Item = (Place, EndOffset)> {
+    pub(in crate::import) fn tier_starts(&self) -> impl Iterator<Item = (TierPartition, EndOffset)> {
         self.tiered_partitions().flat_map(|(_, topic, partition)| {
             let tiers = self.tiers_of(topic.id, partition, 0).into_iter();
-            tiers.filter_map(move |(tier, state)| Some((Place { tier, partition }, state?.start)))
+            tiers.filter_map(move |(tier, state)| Some((TierPartition { tier, partition }, state?.start)))
         })
     }
 
@@ -159,7 +159,7 @@ impl DataDir {
     /// Whether its metadata are at least as recent as a commit.
     pub(in crate::import) fn has_commit(
         &self,
-        Place { tier, partition }: Place,
+        TierPartition { tier, partition }: TierPartition,
         commit: Option<ManifestName>,
     ) -> bool {
         self.image.as_ref().is_some_and(|image| {

@@ -10,8 +10,8 @@ use seglog::disk::DiskError;
 use std::ops::Range;
 use std::sync::Arc;
 use tier::{
-    Buffers, Built, CompactionDone, CompactionStep, Entry, Facts, Inspection, Manifest, Object, Place, Sizes,
-    Tail, UploadPlan,
+    Buffers, Built, CompactionDone, CompactionStep, Entry, Facts, Inspection, Manifest, Object, Sizes, Tail,
+    TierPartition, UploadPlan,
 };
 
 /// A partition, and the number of its machine.
@@ -49,9 +49,9 @@ pub enum TierWork {
     /// Read the producer state, and the batch with an offset.
     Inspect(EndOffset),
     /// Delete local records.
-    Drop(Place, EndOffset, Arc<Manifest>),
+    Drop(TierPartition, EndOffset, Arc<Manifest>),
     /// Start the log over.
-    Restart(Option<Place>, Tail),
+    Restart(Option<TierPartition>, Tail),
 }
 
 /// The result of a [`TierJob`].

@@ -110,7 +110,7 @@ fn the_catalog_follows_each_commit() {
     for end in [10, 20] {
         let path = site.stream(10).paths(|path| path.ends_with(tier::CATALOG)).pop_first().unwrap();
         let cluster = path.split('/').next().unwrap().into();
-        let read = tier::Request { cluster, place: tier::Place::NONE, task: tier::Task::ReadCatalog };
+        let read = tier::Request { cluster, place: tier::TierPartition::NONE, task: tier::Task::ReadCatalog };
         let answer = read.finish(Ok(site.store.objects.apply(read.operation())));
         let Ok(tier::Answer::Catalog(catalog)) = answer else { panic!("{answer:?}") };
         assert_eq!(Vec::from_iter(catalog.commits.unwrap().iter().map(|(_, it)| it.end.0)), [end]);

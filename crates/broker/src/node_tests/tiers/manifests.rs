@@ -4,7 +4,7 @@ use super::compaction::compacted;
 use super::{REMOTE, Site, TIERED, batch, produce_request, tiered};
 use base::plant::{Bug, assert_caught};
 use cluster::config::ResourceKind;
-use tier::{Answer, Manifest, Operation, Place, Request, Response, Task};
+use tier::{Answer, Manifest, Operation, Request, Response, Task, TierPartition};
 use wire::ErrorCode;
 use wire::record::BatchMeta;
 
@@ -20,7 +20,7 @@ impl Site {
     pub(super) fn newest_manifest(&self) -> std::sync::Arc<Manifest> {
         let (path, content) = self.store.objects.0.iter().rfind(|(path, _)| is_manifest(path)).unwrap();
         let task = Task::ReadManifest(tier::parse_manifest_path(path).unwrap());
-        let request = Request { cluster: "".into(), place: Place::NONE, task };
+        let request = Request { cluster: "".into(), place: TierPartition::NONE, task };
         let Ok(Answer::Manifest(manifest)) = request.finish(Ok(Response::Content(Some(content.clone()))))
         else {
             panic!("{path}")

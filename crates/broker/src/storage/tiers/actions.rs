@@ -14,7 +14,7 @@ use cluster::tier::TierChange;
 use replica::{ProduceError, Replica, UploadError};
 use std::ops::Range;
 use std::sync::Arc;
-use tier::{Action, Asker, Built, Description, Failure, FailureKind, Outcome, Settings, Situation};
+use tier::{Action, Built, Description, Failure, FailureKind, Outcome, Requester, Settings, StepContext};
 
 impl Tiers {
     /// The partition that a result belongs to, which is then stepped.
@@ -47,7 +47,7 @@ impl Storage {
         };
         let (commit_interval, upkeep) = (self.node.config.remote.commit_interval, self.local.settings.tiers);
         let bounds = self.shared.clock.bounds(now);
-        let actions = machine.step(&Situation {
+        let actions = machine.step(&StepContext {
             now: self.shared.clock.for_expiry(now),
             latest: self.shared.clock.latest(now),
             settings: Settings {
@@ -87,7 +87,7 @@ impl Storage {
                 TierWork::Restart(place, tail)
             }
             (_, None) => return,
-            (Action::Request(asker @ Asker::Upload(_), task), Some(place)) => {
+            (Action::Request(asker @ Requester::Upload(_), task), Some(place)) => {
                 let request = (Purpose::Machine(addressee, asker), place, task);
                 return tiers.requests.queue_upload(request, self.local.settings.tiers.copy_rate, now.mono);
             }

@@ -13,7 +13,7 @@ use replica::Hold;
 use std::borrow::Borrow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, PoisonError};
-use tier::{Failure, FailureKind, Place, tier_folder};
+use tier::{Failure, FailureKind, TierPartition, tier_folder};
 
 /// A failure that ends sooner is no finding: an object may have been replaced while it was read.
 pub(super) const REPORTED_AFTER: Span = Span::from_secs(2);
@@ -314,7 +314,7 @@ impl Storage {
 
     /// A partition that exists is checked by its leader.
     fn of_unknown_partitions(&self) -> Option<Finding> {
-        let named = |place: Place| {
+        let named = |place: TierPartition| {
             let tier = self.image.tiers.get(place.tier).filter(|tier| tier.phase == Phase::Active)?;
             let topic =
                 self.image.topic_by_id(tier.topic).filter(|it| it.partition(place.partition).is_none())?;

@@ -7,7 +7,7 @@ use base::{Instant, Span};
 use cluster::tier::{ObjectName, Phase};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::PoisonError;
-use tier::{Place, Task};
+use tier::{Task, TierPartition};
 
 const RETRY_AFTER: Span = Span::from_secs(10);
 /// A leader that can read the object deletes its flag.
@@ -15,7 +15,7 @@ const REPEAT_AFTER: Span = Span::from_secs(600);
 const WRITES_PER_SURVEY_MAX: usize = 8;
 
 /// When the flag of each suspect may be written again.
-pub(super) type Flags = BTreeMap<(Place, ObjectName), Instant>;
+pub(super) type Flags = BTreeMap<(TierPartition, ObjectName), Instant>;
 
 impl Storage {
     pub(super) fn flag_suspects(&mut self, now: Instant) {
@@ -42,7 +42,7 @@ impl Storage {
         }
     }
 
-    pub(super) fn flag_failed(&mut self, suspect: (Place, ObjectName), now: Instant) {
+    pub(super) fn flag_failed(&mut self, suspect: (TierPartition, ObjectName), now: Instant) {
         self.tiers.flags.entry(suspect).and_modify(|at| *at = now + RETRY_AFTER);
     }
 }

@@ -34,7 +34,7 @@ use retained::Retained;
 use scrubbing::Scrubbing;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, PoisonError};
-use tier::{CatalogWriter, Facts, Failure, Partition, Place, Purger, Sizes};
+use tier::{CatalogWriter, Facts, Failure, Partition, Purger, Sizes, TierPartition};
 
 /// The ticket of proposals to the controller.
 pub(super) const PROPOSALS: u64 = 1;
@@ -50,7 +50,7 @@ const UNCHECKED: Coverage = Coverage { sweep: CheckAge::Unknown, scrub: CheckAge
 #[derive(Debug)]
 struct Part {
     replica: Arc<Replica>,
-    place: Option<Place>,
+    place: Option<TierPartition>,
     /// The epoch in which the metadata make it the leader.
     leads_in: Option<LeaderEpoch>,
     /// Where the last failback has cut it.
@@ -169,7 +169,7 @@ impl Storage {
         let Some(replica) = self.view.replicas.get(&key).filter(is_tracked) else {
             return drop(tiers.parts.remove(&key));
         };
-        let place = image.tiers.active(key.0).map(|tier| Place { tier: tier.id, partition: key.1 });
+        let place = image.tiers.active(key.0).map(|tier| TierPartition { tier: tier.id, partition: key.1 });
         let state = image.topic_by_id(key.0).and_then(|topic| topic.partition(key.1));
         let leads_in = state
             .filter(|state| state.leader == Some(self.node.config.node_id))
@@ -189,7 +189,7 @@ impl Storage {
         if leads_in.is_some() && place.is_some() {
             self.shared.health.set_tier_coverage(Some(UNCHECKED));
         }
-        let nowhere = Place { partition: key.1, ..Place::NONE };
+        let nowhere = TierPartition { partition: key.1, ..TierPartition::NONE };
         let machine =
             Partition::new(place.unwrap_or(nowhere), leads_in.filter(|_| place.is_some()), &mut tiers.rng);
         tiers.last_number += 1;
@@ -221,7 +221,7 @@ impl Storage {
         }
         let tiers = &self.image.tiers;
         let places = delta.tiers.iter().filter_map(|(topic, index)| {
-            Some(Place { tier: tiers.active(*topic)?.id, partition: (*index)? })
+            Some(TierPartition { tier: tiers.active(*topic)?.id, partition: (*index)? })
         });
         for place in places
             .filter(|place| tiers.point(place.tier, place.partition).is_some_and(|point| point.is_unverified))
@@ -374,7 +374,7 @@ impl Storage {
             return self.tiers.catalog.forget();
         }
         if let Some(task) = self.tiers.catalog.step(&self.image, now) {
-            self.tiers.requests.queue(Purpose::Catalog, Place::NONE, task);
+            self.tiers.requests.queue(Purpose::Catalog, TierPartition::NONE, task);
         }
     }
 }

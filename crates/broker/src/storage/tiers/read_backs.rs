@@ -3,7 +3,7 @@
 use super::Key;
 use crate::node::job::Addressee;
 use std::collections::VecDeque;
-use tier::{Asker, Place, Task};
+use tier::{Requester, Task, TierPartition};
 
 const IN_FLIGHT_MAX: usize = 8;
 const IN_FLIGHT_BYTES_MAX: u64 = 64 << 20;
@@ -11,8 +11,8 @@ const IN_FLIGHT_BYTES_MAX: u64 = 64 << 20;
 #[derive(Debug)]
 pub(super) struct ReadBack {
     pub(super) addressee: Addressee,
-    pub(super) asker: Asker,
-    pub(super) place: Place,
+    pub(super) asker: Requester,
+    pub(super) place: TierPartition,
     pub(super) task: Task,
 }
 
@@ -30,7 +30,7 @@ pub(super) struct ReadBacks {
 impl ReadBacks {
     pub(super) fn queue(&mut self, request: ReadBack) {
         // A writer's uploads wait for it.
-        if self.continuing == Some(request.addressee.0) || request.asker == Asker::Writer {
+        if self.continuing == Some(request.addressee.0) || request.asker == Requester::Writer {
             self.queued.push_front(request);
         } else {
             self.queued.push_back(request);

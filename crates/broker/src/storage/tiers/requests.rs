@@ -11,7 +11,7 @@ use replica::{Event, Notice};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError};
-use tier::{Answer, Asker, Buffers, Failure, FailureKind, Place, Request, Task};
+use tier::{Answer, Buffers, Failure, FailureKind, Request, Requester, Task, TierPartition};
 
 /// The data objects that are being read from logs or written. Each is in memory.
 const UPLOADS_MAX: usize = 3;
@@ -20,10 +20,10 @@ const IN_FLIGHT_MAX: usize = 32;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Purpose {
-    Machine(Addressee, Asker),
-    ReadBack(Addressee, Asker),
+    Machine(Addressee, Requester),
+    ReadBack(Addressee, Requester),
     Scrub(Addressee),
-    Flag(Place, ObjectName),
+    Flag(TierPartition, ObjectName),
     Purger,
     Catalog,
     /// Checks the marker.
@@ -66,7 +66,7 @@ pub(super) struct Requests {
     cluster: Arc<str>,
     last_ticket: u64,
     /// Bounded by the partitions: each part of a machine has one request at a time.
-    queued: VecDeque<(Purpose, Place, Task)>,
+    queued: VecDeque<(Purpose, TierPartition, Task)>,
     /// With the time at which each was sent, and the size of its data objects.
     in_flight: BTreeMap<u64, (Purpose, Instant, u64)>,
     pub(super) uploads: usize,
@@ -100,12 +100,17 @@ impl Requests {
         &self.cluster
     }
 
-    pub(super) fn queue(&mut self, purpose: Purpose, place: Place, task: Task) {
+    pub(super) fn queue(&mut self, purpose: Purpose, place: TierPartition, task: Task) {
         self.queued.push_back((purpose, place, task));
     }
 
     /// The same for the machine of a partition.
-    pub(super) fn queue_for(&mut self, (addressee, asker): (Addressee, Asker), place: Place, task: Task) {
+    pub(super) fn queue_for(
+        &mut self,
+        (addressee, asker): (Addressee, Requester),
+        place: TierPartition,
+        task: Task,
+    ) {
         if matches!(task, Task::ReadBack(_) | Task::Replay(_) | Task::Digest(..)) {
             self.read_backs.queue(ReadBack { addressee, asker, place, task });
         } else {
@@ -115,14 +120,14 @@ impl Requests {
 
     pub(super) fn check_marker(&mut self, is_urgent: bool, now: Instant) {
         if self.marker.begin(is_urgent, now) {
-            self.queue(Purpose::Probe, Place::NONE, Task::Measure(vec![tier::MARKER.into()]));
+            self.queue(Purpose::Probe, TierPartition::NONE, Task::Measure(vec![tier::MARKER.into()]));
         }
     }
 
     /// A data object takes room until its write has ended.
     pub(super) fn queue_upload(
         &mut self,
-        (purpose, place, task): (Purpose, Place, Task),
+        (purpose, place, task): (Purpose, TierPartition, Task),
         rate: u64,
         now: Instant,
     ) {
@@ -157,7 +162,7 @@ impl Requests {
         self.in_flight.values().next().map(|(_, sent, _)| *sent)
     }
 
-    fn send(&mut self, place: Place, task: Task, fx: &mut Effects) {
+    fn send(&mut self, place: TierPartition, task: Task, fx: &mut Effects) {
         self.last_ticket += 1;
         fx.objects.push(ObjectRequest {
             ticket: self.last_ticket,
@@ -196,7 +201,7 @@ impl Storage {
 
     fn machine_answered(
         &mut self,
-        (addressee, asker): (Addressee, Asker),
+        (addressee, asker): (Addressee, Requester),
         result: Result<Answer, Failure>,
         now: Instant,
         fx: &mut Effects,
@@ -235,7 +240,7 @@ impl Storage {
                 }
             }
             Some((Purpose::Machine(addressee, asker), _, bytes)) => {
-                self.tiers.requests.uploads -= usize::from(matches!(asker, Asker::Upload(_)));
+                self.tiers.requests.uploads -= usize::from(matches!(asker, Requester::Upload(_)));
                 self.shared
                     .counters
                     .uploaded_bytes
@@ -254,7 +259,7 @@ impl Storage {
                     .counters
                     .remote_scrubbed_bytes
                     .fetch_add(if has_failed { 0 } else { bytes }, Ordering::Relaxed);
-                self.machine_answered((addressee, Asker::Scrubber), result, now.mono, fx);
+                self.machine_answered((addressee, Requester::Scrubber), result, now.mono, fx);
             }
             Some((Purpose::Flag(place, name), ..)) if has_failed => self.flag_failed((place, name), now.mono),
             Some((Purpose::Flag(..), ..)) => {}

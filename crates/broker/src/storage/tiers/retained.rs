@@ -17,7 +17,7 @@ use replica::Replica;
 use seglog::dir::{RemoveDirJob, parse_retained};
 use std::ops::Range;
 use std::sync::Arc;
-use tier::{Answer, Asker, Failure, Object, Place, RetainedLog};
+use tier::{Answer, Failure, Object, Requester, RetainedLog, TierPartition};
 
 const KEEP_DISKS: &str = "Keep this broker's disks until this warning has ended";
 const RENAMING: &str = "renaming";
@@ -37,8 +37,11 @@ pub(super) struct Retained {
 
 impl Retained {
     /// The corrupt object that it cannot put back.
-    pub(super) fn suspect(&self, partition: PartitionIndex) -> Option<(Place, ObjectName)> {
-        Some((Place { tier: self.tier?, partition }, self.machine.as_ref()?.lasting_loss()?.corrupt_data()?))
+    pub(super) fn suspect(&self, partition: PartitionIndex) -> Option<(TierPartition, ObjectName)> {
+        Some((
+            TierPartition { tier: self.tier?, partition },
+            self.machine.as_ref()?.lasting_loss()?.corrupt_data()?,
+        ))
     }
 
     fn failure(&self) -> Option<&Failure> {
@@ -58,11 +61,15 @@ fn tier_of(image: &Image, topic: TopicId) -> Option<TierId> {
 }
 
 /// `None` if the tier has no records of the partition, or its purge has begun.
-fn uploads_of(image: &Image, tier: Option<TierId>, partition: PartitionIndex) -> Option<(Place, &TierPoint)> {
+fn uploads_of(
+    image: &Image,
+    tier: Option<TierId>,
+    partition: PartitionIndex,
+) -> Option<(TierPartition, &TierPoint)> {
     let tier =
         image.tiers.get(tier?).filter(|tier| !matches!(tier.phase, Phase::Purging | Phase::Purged))?.id;
     let point = image.tiers.point(tier, partition).filter(|it| it.has_records() || it.is_unverified)?;
-    Some((Place { tier, partition }, point))
+    Some((TierPartition { tier, partition }, point))
 }
 
 impl Storage {
@@ -189,7 +196,7 @@ impl Storage {
                 }
             }
             if let Some(task) = machine.step(point, self.local.settings.tiers.reads_back, now) {
-                tiers.requests.queue_for((addressee, Asker::Keeper), place, task);
+                tiers.requests.queue_for((addressee, Requester::LocalRetention), place, task);
             }
             if !machine.is_redundant() {
                 return;
@@ -209,8 +216,8 @@ impl Storage {
             tiers.retained.get_mut(&addressee)
             && let Some((name, task)) = machine.rebuilt(object, now)
         {
-            let place = Place { tier: *tier, partition: addressee.0.1 };
-            let request = (Purpose::Machine(addressee, Asker::Upload(name)), place, task);
+            let place = TierPartition { tier: *tier, partition: addressee.0.1 };
+            let request = (Purpose::Machine(addressee, Requester::Upload(name)), place, task);
             tiers.requests.queue_upload(request, self.local.settings.tiers.copy_rate, now);
         }
     }
