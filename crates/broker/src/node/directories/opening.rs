@@ -58,9 +58,9 @@ impl DiskToOpen {
     pub(crate) fn check_unused(first: &str, more: &[Self]) -> Result<(), DirectoryError> {
         let Some(used) = more.iter().find(|other| other.identity().is_some()) else { return Ok(()) };
         Err(DirectoryError(format!(
-            "{first} is empty, but {0} has partitions of an existing cluster. If the disk of {first} is not mounted, mount it. If it is lost, start the node with empty directories, and run `ottla storage import {1}`",
+            "{first} is empty, but {0} has partitions of an existing cluster. If the disk of {first} is not mounted, mount it. If it is lost, rename each surviving directory, such as this one to {1}, and start the node with empty ones in their place. Then run `ottla storage import {1} --accept-gaps`, with all renamed directories",
             used.path,
-            shell_word(&used.path)
+            shell_word(&format!("{}.old", used.path.trim_end_matches('/')))
         )))
     }
 
