@@ -127,7 +127,8 @@ fn check_feature(image: &Image, soft: &VolatileState, update: &FeatureUpdate) ->
             // A broker that is down comes first, because the others cannot authenticate to it either.
             let fenced = image.brokers().filter(|broker| broker.fenced);
             let why = fenced.chain(image.brokers()).find_map(|broker| unverified(soft, broker));
-            why.filter(|_| !base::planted!(E13)).map_or(Ok(()), refuse)
+            let replicates = image.brokers().nth(1).is_some();
+            why.filter(|_| replicates && !base::planted!(E13)).map_or(Ok(()), refuse)
         }
         _ => Ok(()),
     }

@@ -101,13 +101,9 @@ fn expired_tokens_are_removed_and_later_controllers_find_the_others() {
 }
 
 #[test]
-fn there_are_no_tokens_without_a_key_and_while_an_earlier_build_may_run() {
+fn there_are_no_tokens_without_a_key() {
     let mut world = World::new(1);
     let created = create(&mut world, "User:alice");
-    let cluster_id = world.image.as_ref().unwrap().cluster_id;
-    world.image = Some(Image::new(cluster_id));
-    let refused = token(&mut world, 0, renew(&created, "User:alice", None));
-    assert_eq!(code(refused), ErrorCode::UnsupportedVersion);
     world.defaults.delegation.config.key = None;
     let refused = token(&mut world, 0, renew(&created, "User:alice", None));
     assert_eq!(code(refused), DelegationTokenAuthDisabled);

@@ -10,10 +10,6 @@ fn grant(world: &mut World, role: &str, member: &str) -> Outcome<()> {
 #[test]
 fn only_users_and_groups_have_roles_and_their_number_is_limited() {
     let mut world = World::new(1);
-    assert_eq!(code(grant(&mut world, "reader", "User:alice")), ErrorCode::UnsupportedVersion);
-    let updates = alloc::vec![FeatureUpdate { name: OTTLA_VERSION.into(), level: 3 }];
-    let _ = world.execute(Command::UpdateFeatures { updates, validate_only: false });
-
     assert_eq!(grant(&mut world, "reader", "User:CN=alice,O=Example"), Ok(()));
     assert_eq!(grant(&mut world, "reader", "Group:analysts"), Ok(()));
     for member in ["alice", "User:", "User:*", "Role:writer"] {

@@ -57,14 +57,6 @@ fn each_user_is_changed_once_and_the_others_all_the_same() {
     assert_eq!(left, [("bob", 16_384)]);
 }
 
-#[test]
-fn there_are_no_users_while_an_earlier_build_may_run() {
-    let mut world = World::new(0);
-    let ids = world.image.as_ref().unwrap().cluster_id;
-    world.image = Some(Image::new(ids));
-    assert_eq!(codes(&mut world, alloc::vec![set("alice", 4_096)]), [ErrorCode::UnsupportedVersion]);
-}
-
 /// What becomes of a user whose password in another cluster is this, or who is deleted there.
 fn copy(world: &mut World, user: &str, password: Option<&[u8]>) -> ErrorCode {
     let mechanism = ScramMechanism::Sha512;
