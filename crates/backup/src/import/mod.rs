@@ -18,6 +18,7 @@ pub(crate) mod markers;
 mod namesakes;
 mod objects;
 pub(crate) mod originals;
+pub(crate) mod orphan_run;
 pub(crate) mod orphans;
 mod replica_files;
 mod settings;

@@ -4,14 +4,15 @@
 //! garbage list. That holds whichever of those manifests the cluster has committed.
 
 use super::objects::Objects;
+use super::orphan_run::{OrphanRun, OrphanStatus};
 use super::tiers::Tiers;
 use crate::error::{BackupError, Outcome};
 use crate::run::each;
-use base::{EndOffset, Span, Timestamp};
+use base::{Span, Timestamp};
 use broker::health::shell_word;
 use cluster::tier::ObjectName;
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::{ControlFlow, Range};
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use tier::{
     Answer, DuplicateCheck, FailureKind, Manifest, Task, TierPartition, Verdict, parse_manifest_path,
@@ -19,34 +20,6 @@ use tier::{
 
 /// A running cluster may still be checking a younger orphan, or rebuilding a manifest with it.
 const AGE_MIN: Span = Span::from_secs(24 * 3_600);
-
-/// What may become of orphans. The greater value takes precedence.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum OrphanStatus {
-    /// The topic has the same records.
-    Duplicate,
-    /// They may be the only copy of their records.
-    Unverified,
-    /// They are less than a day old.
-    Recent,
-}
-
-/// Orphans of one writer with consecutive offsets.
-#[derive(Clone, Debug)]
-pub struct OrphanRun {
-    /// The topic, according to the newest manifest.
-    pub topic: String,
-    /// The offsets. `None` for an object that cannot be read.
-    pub offsets: Option<Range<EndOffset>>,
-    /// The size of all objects.
-    pub bytes: u64,
-    /// What may become of them.
-    pub status: OrphanStatus,
-    /// The tier and the partition.
-    pub place: TierPartition,
-    /// The objects, by offset.
-    pub names: Vec<ObjectName>,
-}
 
 /// The orphans of a cluster.
 #[derive(Debug, Default)]
@@ -63,19 +36,6 @@ struct Folder {
     /// The sizes of the orphans.
     orphans: BTreeMap<ObjectName, u64>,
     damage: Option<String>,
-}
-
-impl OrphanRun {
-    /// The value of `--orphans`: the path of the first object in its tier's folder.
-    fn id(&self) -> String {
-        let path = self.place.data(self.names[0]);
-        path.split_once('/').map_or("", |(_, rest)| rest).to_owned()
-    }
-
-    fn is_continued_by(&self, next: &Self) -> bool {
-        let offsets = self.offsets.as_ref().zip(next.offsets.as_ref());
-        self.names[0].term == next.names[0].term && offsets.is_some_and(|(own, next)| own.end == next.start)
-    }
 }
 
 impl Objects<'_> {

@@ -5,7 +5,7 @@ use super::catalog::{Commits, Weakness};
 use super::data_dir::DataDir;
 use super::inventory::Inventory;
 use super::objects::{Item, Objects, POLL_EVERY};
-use super::orphans::OrphanRun;
+use super::orphan_run::OrphanRun;
 use super::replica_files::ReplicaFiles;
 use super::tier_report::{TierReport, TieredPartition};
 use super::unverified::{Doubt, Unverified};

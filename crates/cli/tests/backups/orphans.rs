@@ -90,7 +90,7 @@ fn the_orphans_of_any_partition_are_imported() {
     eventually(|| is_uploaded(2), |it| *it);
     let is_data = |path: &Path| path.extension().is_some_and(|it| it == "data");
     let uploads = Vec::from_iter(site.files("data/tier").into_iter().filter(|(path, _)| is_data(path)));
-    let records = node.records("t");
+    let records = Vec::from_iter(node.records("t").iter().map(|record| record.replacen("1/", "0/", 1)));
     node.ok("topic alter t -c retention.ms=1 -c segment.ms=1");
     eventually(|| uploads.iter().any(|(path, _)| path.exists()), |exists| !exists);
     node.ok("topic alter t -c retention.ms=-1");

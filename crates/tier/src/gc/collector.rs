@@ -121,6 +121,14 @@ impl Collector {
         self.suspects.contains(entry) || self.lost.binary_search_by_key(&Some(entry.end), end).is_ok()
     }
 
+    /// Has an object read again, unless it is known or has been replaced.
+    pub(crate) fn suspect(&mut self, place: TierPartition, entry: Entry) {
+        let path = place.data(entry.name);
+        if !self.reports(&entry) && self.garbage.iter().all(|(_, it)| !it.objects.contains(&path)) {
+            self.suspects.add(entry, false);
+        }
+    }
+
     pub(crate) const fn sweep_soon(&mut self) {
         self.swept_at = None;
     }

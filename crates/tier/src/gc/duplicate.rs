@@ -32,6 +32,8 @@ pub struct DuplicateCheck {
     footer: Range<u64>,
     entry: Option<Entry>,
     comparison: Option<Comparison>,
+    /// The committed object that was requested last.
+    committed: Option<Entry>,
     /// Set if an object is missing or corrupt.
     verdict: Option<Verdict>,
 }
@@ -52,13 +54,18 @@ impl DuplicateCheck {
     #[must_use]
     pub fn new(name: ObjectName, size: u64) -> Self {
         let verdict = (size == 0).then_some(Verdict::Unproven);
-        Self { name, footer: footer_range(size), entry: None, comparison: None, verdict }
+        Self { name, footer: footer_range(size), entry: None, comparison: None, committed: None, verdict }
     }
 
     /// The offsets of the orphan, once its footer has been read.
     #[must_use]
     pub fn offsets(&self) -> Option<Range<EndOffset>> {
         self.entry.map(|entry| entry.first..entry.end)
+    }
+
+    /// The committed object of the last request, if the check has ended because an object is missing or corrupt.
+    pub(crate) fn suspect(&self) -> Option<Entry> {
+        self.verdict.and(self.committed)
     }
 
     /// The next request, or the result.
@@ -87,7 +94,10 @@ impl DuplicateCheck {
         match (after(if page.is_some() { &comparison.page } else { &manifest.entries }, from).first(), page) {
             // A rebuilt page has taken the orphan in place of a lost object.
             (Some(committed), _) if committed.name == self.name => Break(Verdict::Unproven),
-            (Some(committed), _) => Continue(Task::Digest(*committed, from..committed.end.min(offsets.end))),
+            (Some(committed), _) => {
+                self.committed = Some(*committed);
+                Continue(Task::Digest(*committed, from..committed.end.min(offsets.end)))
+            }
             (None, Some(page)) => Continue(Task::ReadPage(*page)),
             (None, None) => Break(Verdict::Unproven),
         }

@@ -75,6 +75,7 @@ impl Orphans {
                 }
                 Break(Verdict::BeyondTierEnd(_) | Verdict::Unproven) => Some(State::Kept),
             };
+            check.suspect().into_iter().for_each(|entry| collector.suspect(place, entry));
             let size = self.found.remove(&name).map(|(size, _)| size);
             self.found.extend(size.zip(state).map(|orphan| (name, orphan)));
         }

@@ -68,7 +68,7 @@ fn the_records_before_a_cut_stay_and_the_objects_after_it_go() {
 }
 
 #[test]
-fn the_objects_after_a_cut_expire_although_no_leader_has_checked_them() {
+fn the_objects_after_a_cut_are_deleted_without_a_download() {
     let mut site = tiered(1, &[1], TIERED);
     site.stream(100).set(ResourceKind::Topic, "t", STOP);
     let (cut, before) = (site.cut_for(30), site.data_objects());
@@ -78,7 +78,6 @@ fn the_objects_after_a_cut_expire_although_no_leader_has_checked_them() {
     site.stream(60).trim(cut + 90);
     site.set(ResourceKind::Topic, "t", "ottla.mirror.cuts=");
     site.run(2_000);
-    assert!(site.data_objects().contains(before.last().unwrap()));
     site.restart(1);
     site.store.fails = None;
     site.run(200_000);

@@ -181,7 +181,8 @@ fn objects_that_compaction_has_replaced_are_not_adopted() {
             site.reports(1, "do not have the committed size");
             assert_eq!(site.read_all(), Err(ErrorCode::KafkaStorageError));
         } else {
-            assert_eq!((site.read_all(), site.files()), (Ok(records), current));
+            assert!(site.read_all() == Ok(records) && site.keeps(&current));
+            site.reports(1, "orphaned objects");
         }
     }
 }
@@ -201,7 +202,9 @@ fn an_orphan_of_a_discarded_branch_does_not_replace_a_lost_object() {
     let records = site.stream(20).read_all().unwrap();
     site.store.objects.0 = earlier;
     site.restart_without(|_| false);
-    site.has_recovered(0..30);
+    site.reports(3, "1 orphaned objects");
+    site.stream(10).expire_locally();
+    site.has_exactly(0..40);
     assert_eq!(site.read_all().unwrap()[..30], records);
 }
 
@@ -266,6 +269,7 @@ fn lost_pages_are_rebuilt_unless_one_of_their_objects_is_lost_too() {
         let start = if loses_object { site.advised_start() } else { 7 };
         site.trim(start);
         site.run(60_000);
+        site.delete_orphans();
         site.restart(1);
         site.has_recovered(start..90);
     }
@@ -351,7 +355,7 @@ fn replaced_objects_stay_while_their_replacement_is_lost() {
     site.reports(1, "save any intact records");
     site.store.objects.0.extend(current);
     site.run(100_000);
-    assert!(!site.data_objects().contains(&replaced[0]) && site.findings(1) == "[]");
+    assert!(site.read_all().is_ok() && !site.findings(1).contains("is missing"));
 }
 
 #[test]

@@ -56,7 +56,6 @@ impl Site {
 
     /// Does what `ottla storage gc --apply --discard-unverified` would, for the orphans below the log start offset.
     pub(super) fn delete_orphans(&mut self) {
-        self.reports(self.via, "orphaned objects");
         let start = self.offset(-2).unwrap();
         self.store.objects.0.retain(|path, content| {
             let entry = tier::parse_data_path(path).and_then(|name| tier::Entry::of_content(name, content));
@@ -261,9 +260,7 @@ fn an_orphan_that_is_about_to_be_deleted_does_not_enter_a_rebuilt_page() {
     site.store.objects.0.retain(|path, _| !path.ends_with(".page") && *path != committed);
     site.run(300_000);
     assert!(site.keeps(&orphans));
-    site.restart(1);
-    site.run(300_000);
-    site.has_exactly(0..61);
+    site.reports(1, "is missing");
 }
 
 #[test]

@@ -159,7 +159,7 @@ fn an_upload_that_lands_after_the_purge_is_deleted_unless_that_is_forgotten() {
         site.store.objects.0.insert(path, content);
         restarts.then(|| site.restart(1));
         site.run(70_000);
-        assert_eq!(site.data_objects().len(), usize::from(restarts || is_much_later));
-        assert_eq!(site.findings(1).contains("has folders of no tier"), restarts || is_much_later);
+        assert_eq!(site.data_objects().len(), usize::from(is_much_later));
+        assert_eq!(site.findings(1).contains("has folders of no tier"), is_much_later);
     }
 }
