@@ -21,6 +21,26 @@ pub struct Resource {
     pub name: Arc<str>,
 }
 
+/// What decides the replication factor of a topic.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FactorSource {
+    /// A user has chosen the factor or the replicas.
+    Explicit,
+    /// `default.replication.factor`, or the key of an internal topic. The topic grows to that as brokers join.
+    Default,
+    /// The same for a topic from before level 17. While `default.replication.factor` is not set, its target stays 1, so that
+    /// an upgrade does not triple the disk use (E23).
+    FormerDefault,
+}
+
+impl FactorSource {
+    /// Whether the topic was created without a replication factor.
+    #[must_use]
+    pub fn is_implicit(self) -> bool {
+        self != Self::Explicit
+    }
+}
+
 /// The address of a listener.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Endpoint {

@@ -1,9 +1,7 @@
 //! Cordons keep new replicas away from log directories, and from a broker if they cover all of its directories (KIP-1066).
 
-use super::getter::{Getter, wrong};
+use super::getter::wrong;
 use super::key::{ConfigError, items};
-use super::layers::Layers;
-use super::node::log;
 use alloc::format;
 
 /// The key with the cordoned directories.
@@ -16,7 +14,7 @@ pub fn is_same_dir(one: &str, other: &str) -> bool {
 }
 
 /// Whether a value of the key covers one of the `log_dirs` of a broker. Any value covers the only one.
-fn cordon_covers(cordon: &str, log_dirs: &str, dir: &str) -> bool {
+pub(super) fn cordon_covers(cordon: &str, log_dirs: &str, dir: &str) -> bool {
     let is_only = items(log_dirs).nth(1).is_none();
     items(cordon).any(|item| is_only || item == "*" || is_same_dir(item, dir))
 }
@@ -35,20 +33,5 @@ pub(crate) fn check_cordon(cordon: &str, log_dirs: &str) -> Result<(), ConfigErr
             Err(wrong(CORDON_KEY, cordon, &format!("{item} is not among the log.dirs, {log_dirs}")))
         }
         None => Ok(()),
-    }
-}
-
-impl Layers<'_> {
-    /// Whether one of the broker's log directories gets no new replicas.
-    #[must_use]
-    pub fn is_dir_cordoned(&self, dir: &str) -> bool {
-        let get = Getter { layers: self };
-        cordon_covers(&get.text(CORDON_KEY), &log::dirs(&get), dir)
-    }
-
-    /// Whether the broker gets none.
-    pub(crate) fn is_cordoned(&self) -> bool {
-        let get = Getter { layers: self };
-        cordon_covers_all(&get.text(CORDON_KEY), &log::dirs(&get))
     }
 }

@@ -4,7 +4,7 @@ use super::getter::{Getter, wrong};
 use super::key::ConfigError;
 use super::layers::{Layers, Overrides};
 use super::membership::{limited, own, own_span};
-use crate::controller::check_topic_name;
+use crate::topic_names::check_topic_name;
 use alloc::format;
 use alloc::string::{String, ToString};
 use base::{Span, planted};

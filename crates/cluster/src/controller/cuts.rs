@@ -5,9 +5,10 @@
 
 use super::{Outcome, Refusal};
 use crate::config::{Cut, Cuts, MIRROR_CUTS_KEY, Mirroring, Overrides, ResourceKind};
-use crate::image::{Image, is_internal};
+use crate::image::Image;
 use crate::partition::PartitionState;
 use crate::record::{Record, Resource};
+use crate::topic_names::is_internal;
 use alloc::format;
 use alloc::vec::Vec;
 use wire::ErrorCode;

@@ -17,7 +17,6 @@ mod leaders;
 mod lifecycle;
 mod mirrors;
 mod moves;
-mod names;
 mod partitions;
 mod protection;
 mod quotas;
@@ -44,8 +43,9 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use base::{BrokerId, Decision, Instant, Machine, Now, PartitionIndex, ProducerId, Rng, Span, TopicId, Uuid};
-use wire::ErrorCode;
 
+pub use crate::refusal::{Outcome, Refusal};
+pub use crate::topic_names::check_topic_name;
 pub use acls::ACLS_PER_REQUEST_MAX;
 pub use brokers::{
     FEATURES, FeatureUpdate, GROUP_VERSION, OTTLA_VERSION, SHARE_VERSION, STREAMS_VERSION,
@@ -56,7 +56,6 @@ pub use delegation::{DelegationCommand, DelegationState, NewDelegationToken, Tok
 pub use handovers::HandoverDeadlines;
 pub use lifecycle::{Heartbeat, HeartbeatReply, StartedBroker};
 pub use moves::{Election, Move};
-pub use names::check_topic_name;
 pub use partitions::{Assignment, PartitionChange};
 pub use protection::is_protected_job_state;
 pub use quotas::QuotaChange;
@@ -77,31 +76,6 @@ pub const PARTITIONS_PER_REQUEST_MAX: i32 = 10_000;
 /// reach a broker does not try it again for its longest backoff: ten seconds and up to half of that more in librdkafka
 /// (`reconnect.backoff.max.ms` and its jitter). It could not write for that long.
 pub const SETTLED_AFTER: Span = Span::from_secs(15);
-
-/// Why something was refused: Kafka's error code and a message.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Refusal {
-    /// Kafka's error.
-    pub code: ErrorCode,
-    /// The reason and what to do.
-    pub message: String,
-}
-
-impl Refusal {
-    pub(crate) fn new(code: ErrorCode, message: impl Into<String>) -> Self {
-        Self { code, message: message.into() }
-    }
-}
-
-/// A refusal with Kafka's message for the code.
-impl From<ErrorCode> for Refusal {
-    fn from(code: ErrorCode) -> Self {
-        Self::new(code, code.message())
-    }
-}
-
-/// The outcome for one item of a request.
-pub type Outcome<T> = Result<T, Refusal>;
 
 /// A command to the controller.
 #[derive(Clone, Debug)]

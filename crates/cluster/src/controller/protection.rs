@@ -7,7 +7,8 @@ use super::{Outcome, Refusal};
 use crate::config::{
     Mirroring, Overrides, PROTECTION_KEY, ResourceKind, SqlJob, is_protection_off, stops_compaction,
 };
-use crate::image::{Image, SCHEMAS_TOPIC, is_internal};
+use crate::image::Image;
+use crate::topic_names::{SCHEMAS_TOPIC, is_internal};
 use alloc::format;
 use alloc::string::String;
 use base::planted;

@@ -5,8 +5,10 @@ use crate::config::{
     ConfigError, Durability, Layers, Overrides, RegisteredSettings, ResourceKind, TRAFFIC_BALANCER_KEY,
     check_group_setting, is_balanced, is_unclean_election_vetoed,
 };
-use crate::image::{FactorSource, Image, SCHEMAS_TOPIC, TRANSACTIONS_TOPIC, Topic, is_internal};
+use crate::image::{Image, Topic};
 use crate::partition::PartitionState;
+use crate::record::FactorSource;
+use crate::topic_names::{SCHEMAS_TOPIC, TRANSACTIONS_TOPIC, is_internal};
 use base::{BrokerId, planted};
 
 /// The settings of all brokers and of this controller.

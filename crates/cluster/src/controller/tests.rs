@@ -6,6 +6,7 @@ use alloc::string::ToString;
 use alloc::vec;
 use base::plant::{self, Bug};
 use base::{LeaderEpoch, PartitionIndex, Timestamp};
+use wire::ErrorCode;
 
 struct World {
     image: Option<Image>,

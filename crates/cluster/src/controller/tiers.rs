@@ -6,10 +6,11 @@ use crate::config::{
     TopicConfig, check_disabling, check_tier_compaction, check_tiering, is_purge_suspended,
     is_tiering_requested,
 };
-use crate::image::{Delta, Image, SCHEMAS_TOPIC, Topic, is_internal};
+use crate::image::{Delta, Image, Topic};
 use crate::partition::PartitionState;
 use crate::record::Record;
 use crate::tier::{Phase, Tier, TierAction, TierChange, TierId, TierPoint, TierRecord};
+use crate::topic_names::{SCHEMAS_TOPIC, is_internal};
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;

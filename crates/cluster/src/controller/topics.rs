@@ -1,14 +1,14 @@
 //! Creates, grows and deletes topics. The placement of replicas depends on the image, and on how full the disks are.
 
-use super::names::{can_collide, check_topic_name, collide};
 use super::settings::Settings;
 use super::{Outcome, PARTITIONS_PER_REQUEST_MAX, Refusal, Reply, VolatileState, configs, protection, tiers};
 use crate::health::Demotions;
-use crate::image::{FactorSource, Image, Topic};
+use crate::image::{Image, Topic};
 use crate::load::Loads;
 use crate::partition::{PartitionState, Preference};
 use crate::placement::{self, Location};
-use crate::record::Record;
+use crate::record::{FactorSource, Record};
+use crate::topic_names::{can_collide, check_topic_name, collide};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::{String, ToString};

@@ -6,9 +6,9 @@
 use super::topics::{check_assignment, check_new_name};
 use super::{CreatedTopic, Outcome, PARTITIONS_PER_REQUEST_MAX, Refusal, VolatileState, configs, tiers};
 use crate::config::{EPOCH_MARGIN, MIRROR_CUTS_KEY, PROTECTION_KEY};
-use crate::image::{FactorSource, Image, Topic};
+use crate::image::{Image, Topic};
 use crate::partition::PartitionState;
-use crate::record::Record;
+use crate::record::{FactorSource, Record};
 use alloc::format;
 use alloc::string::String;
 use alloc::sync::Arc;

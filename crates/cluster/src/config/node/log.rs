@@ -1,6 +1,6 @@
 //! The data directory and the upkeep of the logs in it, and the defaults of topic keys.
 
-use crate::config::cordon::{check_cordon, is_same_dir};
+use crate::config::cordon::{check_cordon, cordon_covers, cordon_covers_all, is_same_dir};
 use crate::config::getter::{Getter, wrong};
 use crate::config::key::{ConfigError, ConfigKey, Effect, Kind, Update, Valid, items, row};
 use crate::config::{CORDON_KEY, Layers};
@@ -77,6 +77,21 @@ impl LogConfig {
     /// All log directories, as the settings spell them.
     pub fn dirs(&self) -> impl Iterator<Item = &String> {
         core::iter::once(&self.dir).chain(&self.more_dirs)
+    }
+}
+
+impl Layers<'_> {
+    /// Whether one of the broker's log directories gets no new replicas.
+    #[must_use]
+    pub fn is_dir_cordoned(&self, dir: &str) -> bool {
+        let get = Getter { layers: self };
+        cordon_covers(&get.text(CORDON_KEY), &dirs(&get), dir)
+    }
+
+    /// Whether the broker gets none.
+    pub(crate) fn is_cordoned(&self) -> bool {
+        let get = Getter { layers: self };
+        cordon_covers_all(&get.text(CORDON_KEY), &dirs(&get))
     }
 }
 

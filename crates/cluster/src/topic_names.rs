@@ -1,11 +1,36 @@
-//! Which topic names are legal, in Kafka's words.
+//! Topic names: the names of the internal topics, and the rules for legal names, with Kafka's error messages.
 
-use super::Refusal;
+use crate::refusal::Refusal;
 use alloc::format;
 use wire::ErrorCode;
 
+/// The topic of consumer groups and their committed offsets.
+pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
+/// The topic of transactional ids.
+pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
+/// The topic of the records that share groups have delivered.
+pub const SHARE_STATE_TOPIC: &str = "__share_group_state";
+
+/// The topic of the schema registry. It is no internal one: other registries can write it, and mirrors copy it.
+pub const SCHEMAS_TOPIC: &str = "_schemas";
+
+/// The topic of the audit log.
+pub const AUDIT_TOPIC: &str = "__ottla_audit";
+
+/// The topic of the `Idempotency-Key`s of HTTP ingest.
+pub const IDEMPOTENCY_KEYS_TOPIC: &str = "__ottla_idempotency_keys";
+
 /// The longest topic name, in bytes: it becomes a directory name with a partition number behind it.
 const NAME_BYTES_MAX: usize = 249;
+
+/// True for the names of topics that belong to the platform.
+#[must_use]
+pub fn is_internal(name: &str) -> bool {
+    matches!(
+        name,
+        OFFSETS_TOPIC | TRANSACTIONS_TOPIC | AUDIT_TOPIC | SHARE_STATE_TOPIC | IDEMPOTENCY_KEYS_TOPIC
+    )
+}
 
 /// Checks that `name` may name a topic.
 ///
@@ -33,12 +58,12 @@ pub fn check_topic_name(name: &str) -> Result<(), Refusal> {
 }
 
 /// Names that differ only in `.` and `_` collide in metric names.
-pub(super) fn collide(a: &str, b: &str) -> bool {
+pub(crate) fn collide(a: &str, b: &str) -> bool {
     let fold = |byte: u8| if byte == b'.' { b'_' } else { byte };
     a.len() == b.len() && a != b && a.bytes().map(fold).eq(b.bytes().map(fold))
 }
 
 /// True when the name can collide with another at all.
-pub(super) fn can_collide(name: &str) -> bool {
+pub(crate) fn can_collide(name: &str) -> bool {
     name.bytes().any(|byte| matches!(byte, b'.' | b'_'))
 }

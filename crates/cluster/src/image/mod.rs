@@ -11,9 +11,10 @@ use crate::dead_letters;
 use crate::delegation::DelegationTokens;
 use crate::partition::{MinIsr, PartitionState};
 use crate::quota::Quotas;
-use crate::record::{Record, Registration, Resource};
+use crate::record::{FactorSource, Record, Registration, Resource};
 use crate::scram::ScramUsers;
 use crate::tier::Tiers;
+use crate::topic_names::is_internal;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -41,18 +42,6 @@ pub struct Topic {
     pub partitions: Vec<Arc<PartitionState>>,
 }
 
-/// What decides the replication factor of a topic.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FactorSource {
-    /// A user has chosen the factor or the replicas.
-    Explicit,
-    /// `default.replication.factor`, or the key of an internal topic. The topic grows to that as brokers join.
-    Default,
-    /// The same for a topic from before level 17. While `default.replication.factor` is not set, its target stays 1, so that
-    /// an upgrade does not triple the disk use (E23).
-    FormerDefault,
-}
-
 impl FactorSource {
     /// The source for a topic that is created now.
     #[must_use]
@@ -62,12 +51,6 @@ impl FactorSource {
             (true, true) => Self::Default,
             (true, false) => Self::FormerDefault,
         }
-    }
-
-    /// Whether the topic was created without a replication factor.
-    #[must_use]
-    pub fn is_implicit(self) -> bool {
-        self != Self::Explicit
     }
 }
 
@@ -92,31 +75,6 @@ impl Topic {
     pub fn is_internal(&self) -> bool {
         is_internal(&self.name)
     }
-}
-
-/// The topic of consumer groups and their committed offsets.
-pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
-/// The topic of transactional ids.
-pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
-/// The topic of the records that share groups have delivered.
-pub const SHARE_STATE_TOPIC: &str = "__share_group_state";
-
-/// The topic of the schema registry. It is no internal one: other registries can write it, and mirrors copy it.
-pub const SCHEMAS_TOPIC: &str = "_schemas";
-
-/// The topic of the audit log.
-pub const AUDIT_TOPIC: &str = "__ottla_audit";
-
-/// The topic of the `Idempotency-Key`s of HTTP ingest.
-pub const IDEMPOTENCY_KEYS_TOPIC: &str = "__ottla_idempotency_keys";
-
-/// True for the names of topics that belong to the platform.
-#[must_use]
-pub fn is_internal(name: &str) -> bool {
-    matches!(
-        name,
-        OFFSETS_TOPIC | TRANSACTIONS_TOPIC | AUDIT_TOPIC | SHARE_STATE_TOPIC | IDEMPOTENCY_KEYS_TOPIC
-    )
 }
 
 /// The whole of the metadata.
