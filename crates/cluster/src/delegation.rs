@@ -1,6 +1,5 @@
 //! Delegation tokens (KIP-48) in the metadata.
 
-use crate::record::Record;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use base::Timestamp;
@@ -79,9 +78,5 @@ impl DelegationTokens {
 
     pub(crate) fn remove(&mut self, id: &str) {
         self.0.remove_mut(id);
-    }
-
-    pub(crate) fn snapshot(&self) -> impl Iterator<Item = Record> + '_ {
-        self.0.values().cloned().map(Record::DelegationToken)
     }
 }

@@ -1,6 +1,5 @@
 //! Client quotas (KIP-13, KIP-546): limits for users, client ids and addresses, and which of them applies to a client.
 
-use crate::record::Record;
 use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
@@ -259,15 +258,9 @@ impl Quotas {
         }
     }
 
-    pub(crate) fn snapshot(&self) -> impl Iterator<Item = Record> + '_ {
-        self.0.iter().flat_map(|(key, limits)| {
-            let record = |(entity, limit): (&QuotaEntity, &QuotaLimit)| Record::Quota {
-                entity: entity.clone(),
-                key: *key,
-                limit: Some(*limit),
-            };
-            limits.iter().map(record)
-        })
+    /// All limits, ordered by key and entity.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (QuotaKey, &QuotaEntity, QuotaLimit)> {
+        self.0.iter().flat_map(|(key, limits)| limits.iter().map(|(entity, limit)| (*key, entity, *limit)))
     }
 }
 

@@ -1,6 +1,5 @@
 //! The users of SCRAM: their credentials in the metadata.
 
-use crate::record::Record;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use auth::sasl::scram::{Credential, ScramMechanism};
@@ -8,13 +7,14 @@ use rpds::RedBlackTreeMapSync as Map;
 
 /// The credentials by user and mechanism.
 #[derive(Clone, Debug, Default)]
-pub struct ScramUsers(Map<(Arc<str>, ScramMechanism), Stored>);
+pub struct ScramUsers(Map<(Arc<str>, ScramMechanism), StoredCredential>);
 
+/// A credential and its origin.
 #[derive(Clone, Debug)]
-struct Stored {
-    credential: Arc<Credential>,
+pub(crate) struct StoredCredential {
+    pub(crate) credential: Arc<Credential>,
     /// The link over which it was copied from another cluster.
-    link: Option<Arc<str>>,
+    pub(crate) link: Option<Arc<str>>,
 }
 
 /// What a link does with a user of the other cluster.
@@ -85,18 +85,17 @@ impl ScramUsers {
         let key = (user.clone(), mechanism);
         match credential {
             Some(credential) => {
-                self.0.insert_mut(key, Stored { credential: credential.clone(), link: link.cloned() });
+                self.0.insert_mut(
+                    key,
+                    StoredCredential { credential: credential.clone(), link: link.cloned() },
+                );
             }
             None => drop(self.0.remove_mut(&key)),
         }
     }
 
-    pub(crate) fn snapshot(&self) -> impl Iterator<Item = Record> + '_ {
-        self.0.iter().map(|((user, mechanism), stored)| Record::ScramUser {
-            user: user.clone(),
-            mechanism: *mechanism,
-            credential: Some(stored.credential.clone()),
-            link: stored.link.clone(),
-        })
+    /// All credentials with their origin, ordered by user and mechanism.
+    pub(crate) fn entries(&self) -> impl Iterator<Item = (&(Arc<str>, ScramMechanism), &StoredCredential)> {
+        self.0.iter()
     }
 }

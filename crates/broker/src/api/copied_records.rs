@@ -18,7 +18,6 @@ use crate::reactor::Reactor;
 use crate::reactor::produce::{DelayedProduce, Part};
 use base::{Now, PartitionIndex, Span};
 use cluster::Topic;
-use cluster::config::is_being_restored;
 use std::sync::Arc;
 use wire::produce::{
     PartitionProduceData, PartitionProduceResponse, ProduceResponse, TopicProduceData, TopicProduceResponse,
@@ -74,7 +73,7 @@ fn writable<'a>(
     }
     Access::of::<RestoreMetadata>(view, &raw.caller).cluster()?;
     let topic = Access::of::<Produce>(view, &raw.caller).find_topic(&data.name, data.topic_id)?;
-    is_being_restored(&view.image, &topic.name).then_some(topic).ok_or(ErrorCode::InvalidRequest)
+    view.image.is_being_restored(&topic.name).then_some(topic).ok_or(ErrorCode::InvalidRequest)
 }
 
 impl Copying<'_> {

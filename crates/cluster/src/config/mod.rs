@@ -76,7 +76,6 @@ pub use registered::RegisteredSettings;
 pub(crate) use registered::{affects_elections, is_unclean_election_vetoed, sets_durability};
 pub use restore::{
     EPOCH_MARGIN, PRODUCER_ID_MARGIN, PRODUCER_ID_MAX, RESTORE_CLIENT_ID, RESTORE_LINK, first_producer_id_at,
-    is_being_restored,
 };
 pub use review::{Review, data_dirs, review};
 pub use schema_ids::{SCHEMA_IDS_KEY, SchemaIds};

@@ -2,9 +2,6 @@
 //!
 //! A topic that is being restored is a mirror topic whose link is [`RESTORE_LINK`], and whose records come from a client.
 
-use super::{MIRROR_LINK_KEY, ResourceKind};
-use crate::image::Image;
-
 /// The link of a topic that is being restored. No real link can have this name.
 pub const RESTORE_LINK: &str = "(restore)";
 /// The client id of Produce requests whose batches keep their offsets.
@@ -15,13 +12,6 @@ pub const PRODUCER_ID_MARGIN: i64 = 1_000_000;
 pub const EPOCH_MARGIN: i32 = 1_000;
 /// A restore does not skip beyond this producer id. No cluster assigns such ids, but a client can put any id into a batch.
 pub const PRODUCER_ID_MAX: i64 = 1 << 62;
-
-/// Whether a restore or an import has begun to write a topic, and has not finished.
-#[must_use]
-pub fn is_being_restored(image: &Image, topic: &str) -> bool {
-    let link = image.overrides(ResourceKind::Topic, topic).and_then(|set| set.get(MIRROR_LINK_KEY));
-    link.is_some_and(|link| link == RESTORE_LINK)
-}
 
 /// The lowest producer id that is handed out at a time: the time in microseconds. So a controller that was restored from a
 /// snapshot does not hand out an id again, for which brokers would discard new records as duplicates (E24).

@@ -1,8 +1,7 @@
 //! The highest schema ids that the registry has assigned. The metadata has a copy, which outlives records of `_schemas`
 //! (`docs/internals/design/coordinators.md`).
 
-use super::{ResourceKind, items};
-use crate::image::Image;
+use super::items;
 use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
@@ -18,13 +17,6 @@ const MARGIN: i32 = 1_000;
 pub struct SchemaIds(pub BTreeMap<String, i32>);
 
 impl SchemaIds {
-    /// The copy in the metadata.
-    #[must_use]
-    pub fn of(image: &Image) -> Self {
-        let value = image.overrides(ResourceKind::Broker, "").and_then(|set| set.get(SCHEMA_IDS_KEY));
-        value.and_then(|value| Self::parse(value)).unwrap_or_default()
-    }
-
     /// Reads `CONTEXT:ID,…`.
     #[must_use]
     pub fn parse(value: &str) -> Option<Self> {

@@ -1,12 +1,9 @@
-//! A SQL job as the metadata has it: the configs of a resource of the kind [`ResourceKind::SqlJob`].
+//! A SQL job as the metadata has it: the configs of a resource of the kind [`SqlJob`](super::ResourceKind::SqlJob).
 
-use super::ResourceKind;
 use super::layers::Overrides;
-use crate::image::{Image, Topic};
 use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::{String, ToString};
-use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::net::IpAddr;
 
@@ -61,30 +58,6 @@ impl SqlJob {
     /// The key with the encrypted secrets.
     pub const SECRETS_KEY: &str = "secrets";
 
-    /// The job with a name.
-    #[must_use]
-    pub fn of(image: &Image, name: &str) -> Option<Self> {
-        Self::read(name, image.overrides(ResourceKind::SqlJob, name)?)
-    }
-
-    /// All jobs, by name.
-    pub fn all(image: &Image) -> impl Iterator<Item = Self> {
-        image.configs_of(ResourceKind::SqlJob).filter_map(|(resource, set)| Self::read(&resource.name, set))
-    }
-
-    /// The names of the jobs that write a topic. The output of a replication begins with `PREFIX.*`.
-    pub fn writers<'a>(image: &'a Image, topic: &'a str) -> impl Iterator<Item = &'a str> {
-        let all = image.configs_of(ResourceKind::SqlJob);
-        let covers = move |output: &String| {
-            output.split_once(".*").is_some_and(|(prefix, _)| topic.rsplitn(3, '.').nth(2) == Some(prefix))
-        };
-        all.filter(move |(_, set)| {
-            set.get("output.topic").is_some_and(|output| output == topic)
-                || set.get("output.connector").is_some_and(covers)
-        })
-        .map(|(resource, _)| &*resource.name)
-    }
-
     /// The name of the topic with a job's state. The job runs on the leader of its only partition.
     #[must_use]
     pub fn state_topic_name(name: &str) -> String {
@@ -121,23 +94,6 @@ impl SqlJob {
     #[must_use]
     pub fn secrets_place(name: &str) -> String {
         format!("job {name}: {}", Self::SECRETS_KEY)
-    }
-
-    /// Its state topic, unless that was deleted. Another topic of that name is not the job's.
-    #[must_use]
-    pub fn state_topic<'a>(&self, image: &'a Image) -> Option<&'a Arc<Topic>> {
-        image.topic(&Self::state_topic_name(&self.name)).filter(|topic| {
-            // A partition with a low epoch was restored empty.
-            let has_records = topic.partitions.iter().all(|it| it.leader_epoch.0 >= super::EPOCH_MARGIN);
-            let mut ids = [topic.id].into_iter().chain(topic.restored_from.filter(|_| has_records));
-            ids.any(|id| id.0.to_string() == self.state_topic_id)
-        })
-    }
-
-    /// The broker that runs it: the leader of its state topic.
-    #[must_use]
-    pub fn node(&self, image: &Image) -> Option<base::BrokerId> {
-        self.state_topic(image)?.partitions.first()?.leader
     }
 
     pub(crate) fn read(name: &str, set: &Overrides) -> Option<Self> {

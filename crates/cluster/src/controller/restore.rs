@@ -4,7 +4,7 @@
 use super::configs::{self, ConfigChange, ConfigOp, Subject, check_name, difference};
 use super::sql_jobs::JOBS_MAX;
 use super::{Outcome, Refusal, VolatileState, next_broker_epoch};
-use crate::config::{Overrides, PRODUCER_ID_MAX, ResourceKind, SqlJob, is_being_restored};
+use crate::config::{Overrides, PRODUCER_ID_MAX, ResourceKind, SqlJob};
 use crate::image::Image;
 use crate::partition::PartitionState;
 use crate::record::{Record, Resource};
@@ -75,7 +75,7 @@ pub(super) fn decide(
 
 fn raise_epochs(image: &Image, id: TopicId, leader_epoch: LeaderEpoch) -> Outcome<Vec<Record>> {
     let topic = image.topic_by_id(id).ok_or(ErrorCode::UnknownTopicId)?;
-    if !is_being_restored(image, &topic.name) {
+    if !image.is_being_restored(&topic.name) {
         return Err(invalid(format!("The topic {} is not being restored.", topic.name)));
     }
     if leader_epoch.0 > EPOCH_MAX {

@@ -3,6 +3,9 @@
 //! Persistent maps share structure, so that a change copies only a path. Only `replay` makes a new image; it returns
 //! the differences in a [`Delta`].
 
+mod lookups;
+mod snapshot;
+
 use crate::acl::AclSet;
 use crate::config::{
     DEAD_LETTERS_ENABLE_KEY, Durability, Layers, Overrides, ResourceKind, TopicConfig, sets_durability,
@@ -462,31 +465,6 @@ impl Image {
         delta.tiers.extend(self.tiers.iter().chain(later.tiers.iter()).map(|tier| (tier.topic, None)));
         delta
     }
-
-    /// The records that create this image from an empty one: the content of a snapshot.
-    pub fn snapshot(&self) -> impl Iterator<Item = Record> + '_ {
-        let ids = Record::ProducerIds { broker: BrokerId(-1), next: self.next_producer_id };
-        let features = self
-            .features
-            .iter()
-            .map(|(name, level)| Record::FeatureLevel { name: name.clone(), level: *level });
-        let brokers = self.brokers.values().map(|broker| Record::RegisterBroker((**broker).clone()));
-        let topics = self.topics.values().flat_map(|topic| topic_records(topic));
-        let configs = self.configs.iter().flat_map(|(resource, set)| {
-            let record = |(key, value): (&String, &String)| Record::Config {
-                resource: resource.clone(),
-                key: key.clone(),
-                value: Some(value.clone()),
-            };
-            set.iter().map(record)
-        });
-        let acls = self.acls.iter().map(|(id, acl)| Record::Acl { id, acl: acl.clone() });
-        let users = self.scram_users.snapshot();
-        let all =
-            core::iter::once(ids).chain(features).chain(brokers).chain(topics).chain(configs).chain(acls);
-        let all = all.chain(self.tiers.snapshot().map(Record::Tier));
-        all.chain(users).chain(self.quotas.snapshot()).chain(self.delegation_tokens.snapshot())
-    }
 }
 
 impl Delta {
@@ -518,15 +496,4 @@ impl Delta {
             && self.brokers.is_empty()
             && self.tiers.is_empty()
     }
-}
-
-fn topic_records(topic: &Topic) -> impl Iterator<Item = Record> + '_ {
-    let &Topic { ref name, id, factor_source, restored_from, .. } = topic;
-    let head = Record::Topic { name: name.clone(), id, factor_source, restored_from };
-    let partition = |(index, state): (usize, &Arc<PartitionState>)| Record::Partition {
-        topic: topic.id,
-        index: PartitionIndex(i32::try_from(index).unwrap_or(i32::MAX)),
-        state: (**state).clone(),
-    };
-    core::iter::once(head).chain(topic.partitions.iter().enumerate().map(partition))
 }
