@@ -64,7 +64,10 @@ pub use config::{ConsumerConfig, GroupConfig};
 pub use consumer::*;
 pub use event::{Event, Reason};
 pub use hard::{Hard, HardGroup, PartitionOffsets};
-pub use ids::*;
+pub use ids::{
+    AssignorName, Epoch, Generation, GroupId, InstanceId, Label, MemberId, ProtocolName, ProtocolType,
+    RackId, TopicName, TopicPattern,
+};
 pub use machine::GroupMachine;
 pub use offsets::*;
 pub use record::*;

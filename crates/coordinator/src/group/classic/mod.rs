@@ -50,10 +50,10 @@ mod sync;
 mod timeout;
 mod turn;
 
-pub use command::*;
+pub use command::{Heartbeat, JoinGroup, LeaveGroup, Leaver, Protocol, SyncGroup};
 pub(super) use error::MemberError;
 pub use error::{HeartbeatError, JoinError, LeaveError, SyncError};
 pub(super) use live::{LiveGroup, Member, Waiting};
-pub use reply::*;
+pub use reply::{JoinRefused, Joined, JoinedMember, Left, Synced};
 pub(super) use subscription::{read_assignment, read_subscription, write_assignment};
 pub(super) use turn::{Turn, dismiss_all};

@@ -50,10 +50,13 @@ mod state;
 mod target;
 mod turn;
 
-pub use command::*;
+pub use command::{ConsumerHeartbeat, TopicFilter};
 pub use error::{ConsumerHeartbeatError, ConsumerRefused};
 pub(super) use groups::{ConsumerGroups, Downgraded};
 pub use partitions::{PartitionMap, Partitions};
-pub use record::*;
-pub use reply::*;
+pub use record::{
+    ClassicSettings, ConsumerMember, ConsumerRecord, GroupEpoch, MemberAssignment, MemberState,
+    ResolvedPattern, TargetEpoch,
+};
+pub use reply::{ConsumerBeat, DescribedConsumer, DescribedConsumerGroup, DescribedPartitions};
 pub use state::ConsumerGroup;

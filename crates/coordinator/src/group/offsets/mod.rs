@@ -13,12 +13,12 @@ mod reply;
 mod retained;
 mod staged;
 
-pub use command::*;
+pub use command::{CommitOffsets, CommitPartition, CommitTopic, DeleteOffsets, FetchOffsets, FetchTopic};
 pub(super) use commit::{Commit, commit};
 pub(super) use delete::{delete, topics_deleted};
-pub use error::*;
+pub use error::{CommitError, DeleteOffsetsError, FetchOffsetsError};
 pub(super) use expire::expire;
 pub(super) use fetch::fetch;
-pub use reply::*;
+pub use reply::{FetchedOffset, FetchedTopic, TopicOutcome};
 pub(super) use retained::{continues, newly_restored};
 pub(super) use staged::{OpenTransactions, StagedOffsets};
