@@ -4,11 +4,12 @@ use super::classic::{LiveGroup, Member};
 use super::command::ListGroups;
 use super::hard::{Hard, HardGroup};
 use super::ids::{GroupId, Label, MemberId, ProtocolName};
-use super::machine::Outcome;
+use super::outcome::Outcome;
 use super::record::Record;
-use super::reply::{DeleteError, DescribedGroup, DescribedMember, GroupKind, GroupState, ListedGroup};
+use super::reply::{DeleteError, DescribedGroup, DescribedMember, ListedGroup};
 use super::roster::tombstones;
 use super::soft::Soft;
+use super::status::{GroupKind, GroupState};
 use alloc::vec::Vec;
 use bytes::Bytes;
 

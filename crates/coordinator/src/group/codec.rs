@@ -6,9 +6,10 @@
 
 mod consumer;
 mod roster;
+mod size;
 
 use super::ids::{Generation, GroupId, InstanceId, Label, MemberId, ProtocolName, ProtocolType, TopicName};
-use super::record::{CommittedOffset, GroupMetadata, MemberMetadata, OffsetKey, Record};
+use super::record::{CommittedOffset, GroupMetadata, MemberMetadata, OffsetKey, Record, committed_epoch};
 use super::share::Share;
 use super::streams::Streams;
 use crate::{Encoded, Producer};
@@ -232,7 +233,7 @@ fn store_offset(value: &CommittedOffset) -> OffsetCommitValue {
 fn load_offset(stored: &OffsetCommitValue) -> CommittedOffset {
     CommittedOffset {
         offset: EndOffset(stored.offset),
-        leader_epoch: super::committed_epoch(stored.leader_epoch),
+        leader_epoch: committed_epoch(stored.leader_epoch),
         metadata: Label::from(stored.metadata.as_str()),
         commit_timestamp: Timestamp(stored.commit_timestamp),
         expire_timestamp: some_unless_negative(stored.expire_timestamp).map(Timestamp),

@@ -1,19 +1,17 @@
 //! The group machine: it passes each command to the module that handles it.
 
-use super::command::{Command, MetadataChange};
+use super::command::{Command, DeletedTopic, MetadataChange};
 use super::hard::Hard;
 use super::offsets::CommitOffsets;
 use super::record::Record;
 use super::reply::Reply;
+use super::shard::Shard;
 use super::share::Share;
 use super::soft::Soft;
 use super::streams::Streams;
 use super::{admin, offsets};
 use crate::{Producer, Token};
 use base::{Decision, Machine, Now};
-
-/// Records and replies of one command.
-pub(super) type Outcome = Decision<Record, Token, Reply>;
 
 /// The groups and the committed offsets of one partition of `__consumer_offsets`.
 #[derive(Debug)]
@@ -39,14 +37,6 @@ impl Machine for GroupMachine {
     fn replay(hard: &mut Hard, record: &Record) {
         hard.replay(record);
     }
-}
-
-/// The context of one command. Each kind of group adds the methods that serve its members.
-pub(super) struct Shard<'a> {
-    pub(super) hard: &'a Hard,
-    pub(super) soft: &'a mut Soft,
-    pub(super) now: Now,
-    pub(super) out: Outcome,
 }
 
 impl Shard<'_> {
@@ -111,10 +101,6 @@ impl Shard<'_> {
         }
     }
 
-    pub(super) fn add_reply(&mut self, token: Token, reply: Reply) {
-        self.out.add_reply(token, reply);
-    }
-
     fn reply_with(&mut self, token: Token, reply: impl FnOnce(&mut Self) -> Reply) {
         let reply = reply(self);
         self.add_reply(token, reply);
@@ -148,7 +134,7 @@ impl Shard<'_> {
         }
     }
 
-    fn topics_deleted(&mut self, topics: &[super::DeletedTopic]) {
+    fn topics_deleted(&mut self, topics: &[DeletedTopic]) {
         offsets::topics_deleted(self.hard, topics, self.now.wall, &mut self.out);
         self.sweep_share_states();
     }

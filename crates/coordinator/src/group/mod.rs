@@ -45,13 +45,16 @@ mod hard;
 mod ids;
 mod machine;
 pub mod offsets;
+mod outcome;
 mod record;
 mod redrive;
 mod reply;
 mod reset;
 mod roster;
+mod shard;
 pub mod share;
 mod soft;
+mod status;
 pub mod streams;
 #[cfg(test)]
 mod testing;
@@ -75,11 +78,4 @@ pub use redrive::{REDRIVE_GROUP, is_redrive_group};
 pub use reply::*;
 pub use roster::{Roster, RosterFormat, RosterRecord};
 pub use soft::Soft;
-
-/// The leader epoch of an offset that a mirror link has committed, and may therefore move back. Clients see no epoch, and
-/// earlier releases read it as none.
-pub const MIRRORED_OFFSET_EPOCH: i32 = -2;
-
-fn committed_epoch(epoch: i32) -> Option<base::LeaderEpoch> {
-    (epoch >= 0 || epoch == MIRRORED_OFFSET_EPOCH).then_some(base::LeaderEpoch(epoch))
-}
+pub use status::{GroupKind, GroupState};

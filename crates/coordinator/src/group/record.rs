@@ -5,11 +5,15 @@ use super::ids::{Generation, GroupId, InstanceId, Label, MemberId, ProtocolName,
 use super::roster::RosterRecord;
 use super::share::Share;
 use super::streams::Streams;
-use crate::{Encoded, Producer};
+use crate::Producer;
 use alloc::vec::Vec;
 use base::{EndOffset, LeaderEpoch, PartitionIndex, Span, Timestamp, TopicId};
 use bytes::Bytes;
 use wire::record::EndTxnMarker;
+
+/// The leader epoch of an offset that a mirror link has committed, and may therefore move back. Clients see no epoch, and
+/// earlier releases read it as none.
+pub const MIRRORED_OFFSET_EPOCH: i32 = -2;
 
 /// A record.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -139,59 +143,9 @@ impl Record {
     pub fn is_offset(&self) -> bool {
         matches!(self, Self::OffsetCommit { .. } | Self::StagedOffset { .. })
     }
-
-    /// An upper bound of the bytes that key and value take in a batch.
-    #[must_use]
-    pub fn size_bound(&self) -> usize {
-        /// Lengths, versions and numbers of a record and of a member, generously.
-        const FIXED: usize = 128;
-        match self {
-            Self::GroupMetadata { group, metadata } => {
-                let members = metadata.iter().flat_map(|metadata| &metadata.members);
-                let names = metadata.as_ref().map_or(0, GroupMetadata::names_len);
-                FIXED
-                    + group.as_str().len()
-                    + names
-                    + members.map(|member| FIXED + member.len()).sum::<usize>()
-            }
-            Self::OffsetCommit { key, value } => {
-                FIXED + key.len() + value.as_ref().map_or(0, CommittedOffset::len)
-            }
-            Self::StagedOffset { key, value, .. } => FIXED + key.len() + value.len(),
-            Self::TransactionEnd { .. } => FIXED,
-            Self::Consumer { group, record } => FIXED + group.as_str().len() + record.size_bound(),
-            Self::Share { .. } | Self::Streams { .. } => match super::codec::encode(self) {
-                Ok(Encoded::Plain { key, value }) => FIXED + key.len() + value.map_or(0, |value| value.len()),
-                Ok(Encoded::Transactional { .. } | Encoded::Marker { .. }) | Err(_) => usize::MAX,
-            },
-        }
-    }
 }
 
-impl GroupMetadata {
-    fn names_len(&self) -> usize {
-        self.protocol_type.as_ref().map_or(0, |name| name.as_str().len())
-            + self.protocol.as_ref().map_or(0, |name| name.as_str().len())
-            + self.leader.as_ref().map_or(0, |name| name.as_str().len())
-    }
-}
-
-impl OffsetKey {
-    fn len(&self) -> usize {
-        self.group.as_str().len() + self.topic.as_str().len()
-    }
-}
-
-impl CommittedOffset {
-    fn len(&self) -> usize {
-        self.metadata.as_str().len()
-    }
-}
-
-impl MemberMetadata {
-    fn len(&self) -> usize {
-        let instance = self.instance.as_ref().map_or(0, |name| name.as_str().len());
-        let labels = self.client_id.as_str().len() + self.client_host.as_str().len();
-        self.member.as_str().len() + instance + labels + self.subscription.len() + self.assignment.len()
-    }
+/// The leader epoch of a commit, from its form on the wire or in the log.
+pub(super) fn committed_epoch(epoch: i32) -> Option<LeaderEpoch> {
+    (epoch >= 0 || epoch == MIRRORED_OFFSET_EPOCH).then_some(LeaderEpoch(epoch))
 }

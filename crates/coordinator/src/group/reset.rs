@@ -8,9 +8,9 @@
 
 use super::hard::{Hard, HardGroup};
 use super::ids::TopicName;
-use super::machine::Shard;
 use super::offsets::{CommitError, CommitOffsets, TopicOutcome};
 use super::record::Record;
+use super::shard::Shard;
 use super::soft::Soft;
 use alloc::vec::Vec;
 use base::{PartitionIndex, TopicId, hit};

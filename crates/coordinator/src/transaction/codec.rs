@@ -1,8 +1,8 @@
 //! The format of the records: that of Kafka's `__transaction_state`, so that either broker can read the other's log.
 
 use super::TransactionalId;
-use super::machine::Record;
 use super::partitions::Partitions;
+use super::record::Record;
 use super::state::{State, Transaction, TransactionVersion};
 use crate::group::TopicName;
 use crate::{Encoded, Producer};

@@ -1,7 +1,7 @@
 //! The state that the log describes: the newest record of each transactional id.
 
 use super::TransactionalId;
-use super::machine::Record;
+use super::record::Record;
 use super::state::Transaction;
 use alloc::collections::BTreeMap;
 

@@ -2,7 +2,8 @@
 
 use super::TransactionalId;
 use super::event::Event;
-use super::machine::{Record, Shard};
+use super::machine::Shard;
+use super::record::Record;
 use super::state::{State, Transaction};
 use base::hit;
 

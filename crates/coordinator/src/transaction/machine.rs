@@ -3,21 +3,13 @@
 use super::TransactionalId;
 use super::command::Command;
 use super::durable::Durable;
+use super::record::Record;
 use super::reply::{Markers, Reply};
 use super::state::{State, Transaction};
 use super::volatile::Volatile;
 use crate::Token;
 use base::{Decision, Machine, Now, hit};
 use wire::record::EndTxn;
-
-/// The new state of a transactional id; none if it was removed.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Record {
-    /// The transactional id.
-    pub id: TransactionalId,
-    /// Its state.
-    pub transaction: Option<Transaction>,
-}
 
 /// The transactional ids of one partition of `__transaction_state`.
 #[derive(Debug)]

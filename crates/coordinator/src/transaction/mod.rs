@@ -38,6 +38,7 @@ mod expire;
 mod init;
 mod machine;
 mod partitions;
+mod record;
 mod reply;
 mod state;
 #[cfg(test)]
@@ -49,8 +50,9 @@ pub use config::TransactionConfig;
 pub use durable::Durable;
 pub use error::{AddPartitionsError, DescribeError, EndError, InitError, PartitionError};
 pub use event::Event;
-pub use machine::{Record, TransactionMachine};
+pub use machine::TransactionMachine;
 pub use partitions::Partitions;
+pub use record::Record;
 pub use reply::{DescribedTransaction, ListedTransaction, Markers, Reply};
 pub use state::{State, Transaction, TransactionVersion};
 pub use volatile::Volatile;

@@ -4,7 +4,7 @@ use super::TransactionalId;
 use super::config::TransactionConfig;
 use super::durable::Durable;
 use super::event::Event;
-use super::machine::Record;
+use super::record::Record;
 use super::state::{State, Transaction};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;

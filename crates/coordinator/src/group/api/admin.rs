@@ -3,7 +3,8 @@
 use super::{code_of, group_ids, labels, opt_str, str_of, str_or_empty};
 use crate::group::command::ListGroups;
 use crate::group::ids::GroupId;
-use crate::group::reply::{self, DeleteError, DescribedMember, GroupState};
+use crate::group::reply::{self, DeleteError, DescribedMember};
+use crate::group::status::GroupState;
 use alloc::format;
 use alloc::vec::Vec;
 use wire::delete_groups::{DeletableGroupResult, DeleteGroupsRequest};

@@ -6,6 +6,7 @@ use crate::group::offsets::{
     CommitError, CommitOffsets, CommitPartition, CommitTopic, DeleteOffsets, DeleteOffsetsError,
     FetchOffsets, FetchTopic, FetchedOffset, FetchedTopic, TopicOutcome,
 };
+use crate::group::record::committed_epoch;
 use alloc::vec;
 use alloc::vec::Vec;
 use base::{EndOffset, PartitionIndex, Span, Timestamp, TopicId};
@@ -90,7 +91,7 @@ fn commit_partition(partition: &OffsetCommitRequestPartition) -> CommitPartition
     CommitPartition {
         partition: PartitionIndex(partition.partition_index),
         offset: EndOffset(partition.committed_offset),
-        leader_epoch: crate::group::committed_epoch(epoch),
+        leader_epoch: committed_epoch(epoch),
         metadata: Label::from(partition.committed_metadata.as_deref().unwrap_or_default()),
         timestamp: (partition.commit_timestamp >= 0).then_some(Timestamp(partition.commit_timestamp)),
     }

@@ -5,8 +5,8 @@ use super::error::{HeartbeatError, JoinError, LeaveError, SyncError};
 use super::reply::{JoinRefused, Left};
 use crate::Token;
 use crate::group::hard::HardGroup;
-use crate::group::machine::Shard;
 use crate::group::reply::Reply;
+use crate::group::shard::Shard;
 
 impl Shard<'_> {
     pub(in crate::group) fn join(&mut self, token: Token, request: JoinGroup) {

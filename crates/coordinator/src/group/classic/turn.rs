@@ -7,7 +7,7 @@ use crate::Token;
 use crate::group::config::GroupConfig;
 use crate::group::event::Event;
 use crate::group::ids::{GroupId, MemberId};
-use crate::group::machine::Outcome;
+use crate::group::outcome::Outcome;
 use crate::group::record::{GroupMetadata, Record};
 use crate::group::reply::Reply;
 use alloc::vec::Vec;

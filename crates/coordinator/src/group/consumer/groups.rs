@@ -12,7 +12,7 @@ use crate::group::config::{ConsumerConfig, GroupConfig};
 use crate::group::event::Event;
 use crate::group::hard::{Hard, HardGroup};
 use crate::group::ids::GroupId;
-use crate::group::machine::Outcome;
+use crate::group::outcome::Outcome;
 use crate::group::record::Record;
 use crate::group::topics::{AffectedGroups, Topics};
 use alloc::borrow::Cow;

@@ -3,7 +3,7 @@
 use super::partitions::Partitions;
 use super::record::ConsumerMember;
 use crate::group::ids::{Epoch, GroupId, MemberId, TopicName};
-use crate::group::reply::GroupState;
+use crate::group::status::GroupState;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use base::{PartitionIndex, Span, TopicId};

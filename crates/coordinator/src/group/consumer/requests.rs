@@ -15,9 +15,10 @@ use crate::group::classic::{
 };
 use crate::group::hard::{Hard, HardGroup};
 use crate::group::ids::{AssignorName, Epoch, GroupId};
-use crate::group::machine::Shard;
 use crate::group::record::Record;
-use crate::group::reply::{GroupState, Reply};
+use crate::group::reply::Reply;
+use crate::group::shard::Shard;
+use crate::group::status::GroupState;
 use alloc::borrow::Cow;
 use alloc::vec::Vec;
 use base::hit;

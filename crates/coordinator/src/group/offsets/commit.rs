@@ -5,7 +5,7 @@ use super::error::CommitError;
 use super::reply::TopicOutcome;
 use crate::Producer;
 use crate::group::hard::Hard;
-use crate::group::machine::Outcome;
+use crate::group::outcome::Outcome;
 use crate::group::record::{CommittedOffset, OffsetKey, Record};
 use crate::group::reset::drop_overtaken;
 use crate::group::soft::Soft;

@@ -16,11 +16,11 @@ use crate::group::classic::LiveGroup;
 use crate::group::event::Event;
 use crate::group::hard::{Hard, HardGroup};
 use crate::group::ids::{GroupId, TopicName};
-use crate::group::machine::Outcome;
+use crate::group::outcome::Outcome;
 use crate::group::record::{CommittedOffset, Record};
 use crate::group::redrive::is_redrive_group;
-use crate::group::reply::GroupState;
 use crate::group::soft::Soft;
+use crate::group::status::GroupState;
 use base::{Now, Span, Timestamp, hit, planted};
 
 /// The start of the age of an offset.

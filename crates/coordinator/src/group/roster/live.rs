@@ -1,20 +1,19 @@
 //! What share groups and streams groups need besides the log.
 
-use super::RosterKind;
 use crate::Token;
 use crate::group::alarms::Alarms;
 use crate::group::deadlines::MemberDeadlines;
 use crate::group::ids::GroupId;
-use crate::group::share::{PendingRequest, Share};
-use crate::group::streams::Streams;
+use crate::group::share::{LiveShare, PendingRequest};
+use crate::group::streams::LiveStreams;
 use alloc::collections::BTreeMap;
 use base::Instant;
 
 /// The share groups and streams groups of a shard.
 #[derive(Debug, Default)]
 pub(in crate::group) struct Rosters {
-    pub(in crate::group) share: LiveRosters<Share>,
-    pub(in crate::group) streams: LiveRosters<Streams>,
+    pub(in crate::group) share: LiveRosters<LiveShare>,
+    pub(in crate::group) streams: LiveRosters<LiveStreams>,
     /// Counts the changes of the cluster's metadata.
     pub(in crate::group) metadata_version: u64,
     /// Requests that wait for share coordinators, the oldest first.
@@ -23,8 +22,8 @@ pub(in crate::group) struct Rosters {
 
 /// The groups of one type that have members.
 #[derive(Debug, Default)]
-pub(in crate::group) struct LiveRosters<K: RosterKind> {
-    pub(in crate::group) groups: BTreeMap<GroupId, Live<K::Extra>>,
+pub(in crate::group) struct LiveRosters<E> {
+    pub(in crate::group) groups: BTreeMap<GroupId, Live<E>>,
     /// The members of all of them.
     pub(super) members: usize,
     pub(super) alarms: Alarms,
@@ -49,7 +48,7 @@ impl Rosters {
     }
 }
 
-impl<K: RosterKind> LiveRosters<K> {
+impl<E> LiveRosters<E> {
     /// Updates the alarm of a group after a step, before which it had so many members.
     pub(super) fn settle(&mut self, id: &GroupId, members: usize) {
         let Some(live) = self.groups.get_mut(id) else { return };

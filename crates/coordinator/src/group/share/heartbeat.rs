@@ -1,11 +1,12 @@
 //! ShareGroupHeartbeat and ShareGroupDescribe.
 
-use super::work::{RETRY_AFTER, StateAction};
+use super::command::{ShareHeartbeat, StateAction};
+use super::work::RETRY_AFTER;
 use super::{Share, assignor};
 use crate::group::event::Reason;
-use crate::group::ids::{Epoch, GroupId, Label, MemberId, RackId, TopicName};
-use crate::group::machine::Shard;
+use crate::group::ids::{Epoch, GroupId, MemberId, TopicName};
 use crate::group::roster::{RosterRecord, Turn};
+use crate::group::shard::Shard;
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -14,25 +15,6 @@ use cluster::controller::Outcome;
 use wire::share_group_describe::{self as described, DescribedGroup};
 use wire::share_group_heartbeat::{Assignment, ShareGroupHeartbeatResponse, TopicPartitions};
 use wire::stored::share_group as stored;
-
-/// A heartbeat. What is `None` has not changed since the last one.
-#[derive(Clone, Debug)]
-pub struct ShareHeartbeat {
-    /// Which group. It is created if it does not exist and the member joins.
-    pub group: GroupId,
-    /// The id that the client has chosen.
-    pub member: MemberId,
-    /// The epoch of the last response; 0 to join, −1 to leave.
-    pub epoch: Epoch,
-    /// Where the member is.
-    pub rack: Option<RackId>,
-    /// The client's own name.
-    pub client_id: Label,
-    /// The client's address.
-    pub client_host: Label,
-    /// The topics to which it subscribes.
-    pub topics: Option<Vec<TopicName>>,
-}
 
 impl Shard<'_> {
     pub(in crate::group) fn share_heartbeat(

@@ -5,10 +5,10 @@
 
 use super::{Share, ShareOffsets, StateAction, StateWork};
 use crate::group::ids::GroupId;
-use crate::group::machine::Shard;
 use crate::group::offsets::continues;
 use crate::group::record::{CommittedOffset, OffsetKey, Record};
 use crate::group::roster::Turn;
+use crate::group::shard::Shard;
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;

@@ -1,17 +1,19 @@
 //! What a share group needs from share coordinators: its offsets are read, set and deleted there.
 
 use super::Share;
+use super::command::{ShareOffsets, ShareOffsetsRequest, StateAction, StateWork};
+use super::live::PendingRequest;
 use super::state_topics::StateTopics;
 use crate::Token;
 use crate::group::consumer::GroupEpoch;
 use crate::group::event::Reason;
 use crate::group::ids::GroupId;
-use crate::group::machine::Shard;
 use crate::group::reply::{DeleteError, Reply};
 use crate::group::roster::{RosterKind, RosterRecord, Turn, refusal};
-use alloc::collections::{BTreeMap, BTreeSet};
+use crate::group::shard::Shard;
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
-use base::{Instant, PartitionIndex, Span, TopicId};
+use base::{PartitionIndex, Span, TopicId};
 use cluster::controller::Outcome;
 use wire::ErrorCode;
 
@@ -19,80 +21,6 @@ use wire::ErrorCode;
 pub(super) const RETRY_AFTER: Span = Span::from_secs(12);
 /// The pause after work that has failed.
 const PAUSE: Span = Span::from_secs(1);
-
-/// What to do with the state of share partitions.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum StateAction {
-    /// Create it, or set its start offset, with this state epoch.
-    Initialize(i32),
-    /// Delete it.
-    Delete,
-    /// Read its start offset, and compute the lag.
-    Describe,
-    /// Read its start offset, because its topic is deleted.
-    Retain,
-}
-
-/// Work for the owner of the machine, which returns it with the results.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct StateWork {
-    /// Whose state.
-    pub group: GroupId,
-    /// What to do.
-    pub action: StateAction,
-    /// The partitions, with a start offset or −1.
-    pub partitions: Vec<(TopicId, PartitionIndex, i64)>,
-    /// The request that waits for it.
-    pub(super) request: Option<Token>,
-}
-
-/// The position of a group in a partition. What is not known is −1.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ShareOffset {
-    /// The first offset that is not finished.
-    pub start: i64,
-    /// The epoch of the last leader that has served the group.
-    pub leader_epoch: i32,
-    /// The number of offsets that are not finished.
-    pub lag: i64,
-}
-
-impl ShareOffset {
-    /// No position.
-    pub const NONE: Self = Self { start: -1, leader_epoch: 0, lag: -1 };
-}
-
-/// The results of work, by partition.
-pub type ShareOffsets = BTreeMap<(TopicId, PartitionIndex), Result<ShareOffset, ErrorCode>>;
-
-/// An operator's request about the offsets of a share group.
-#[derive(Clone, Debug)]
-pub enum ShareOffsetsRequest {
-    /// Reads those of these partitions, or of all (API 90).
-    Describe(Option<Vec<(TopicId, PartitionIndex)>>),
-    /// Sets start offsets, and creates the group if necessary (API 91).
-    Alter(Vec<(TopicId, PartitionIndex, i64)>),
-    /// Deletes those of topics (API 92).
-    Delete(Vec<TopicId>),
-}
-
-/// A request that waits for work.
-#[derive(Debug)]
-pub(in crate::group) struct PendingRequest {
-    pub(in crate::group) deadline: Instant,
-    /// The groups whose state it still changes.
-    pub(super) groups: BTreeSet<GroupId>,
-    /// The results so far, if it is DeleteGroups.
-    deletions: Option<Vec<(GroupId, Result<(), DeleteError>)>>,
-}
-
-impl PendingRequest {
-    /// The reply as far as it is known. Clients repeat the rest.
-    pub(in crate::group) fn into_reply(self) -> Reply {
-        self.deletions
-            .map_or_else(|| Reply::ShareOffsets(Err(ErrorCode::NotCoordinator.into())), Reply::Delete)
-    }
-}
 
 impl Shard<'_> {
     pub(in crate::group) fn share_offsets(

@@ -1,5 +1,6 @@
 //! StreamsGroupHeartbeat: joining with a topology, reporting tasks, receiving them, and leaving.
 
+use super::command::StreamsHeartbeat;
 use super::plan::{self, MISSING_INTERNAL_TOPICS, Plan, topology_topics};
 use super::reconcile::{self, Reported, UNREVOKED};
 use super::tasks::{self, task_ids};
@@ -7,11 +8,11 @@ use super::{Streams, assignor};
 use crate::group::consumer::TopicFilter;
 use crate::group::event::Reason;
 use crate::group::hard::HardGroup;
-use crate::group::ids::{Epoch, GroupId, Label, MemberId, TopicName};
-use crate::group::machine::Shard;
+use crate::group::ids::{Epoch, GroupId, MemberId, TopicName};
 use crate::group::record::Record;
 use crate::group::reply::Reply;
 use crate::group::roster::{RosterRecord, Turn, refusal};
+use crate::group::shard::Shard;
 use alloc::format;
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -34,23 +35,6 @@ const ACCEPTABLE_RECOVERY_LAG: i32 = 10_000;
 /// The pause between two attempts to create the internal topics, and to get the description of the topology.
 const CREATION_PAUSE: Span = Span::from_secs(1);
 const DESCRIPTION_PAUSE: Span = Span::from_secs(60);
-
-/// A heartbeat whose form is checked.
-#[derive(Clone, Debug)]
-pub struct StreamsHeartbeat {
-    /// The request. The machine copies what it keeps.
-    pub request: Arc<StreamsGroupHeartbeatRequest>,
-    /// Its topology, in the stored form.
-    pub topology: Option<Arc<stored::StreamsGroupTopologyValue>>,
-    /// The client's own name.
-    pub client_id: Label,
-    /// The client's address.
-    pub client_host: Label,
-    /// The topics that the client may create.
-    pub may_create: TopicFilter,
-    /// Whether the client can be asked to describe its topology.
-    pub can_describe: bool,
-}
 
 impl Shard<'_> {
     pub(in crate::group) fn streams_heartbeat(&mut self, beat: &StreamsHeartbeat) -> Outcome<Response> {

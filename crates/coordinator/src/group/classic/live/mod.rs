@@ -14,7 +14,7 @@ use super::subscription::subscribed_topics;
 use crate::group::classic::command::Protocol;
 use crate::group::ids::{Generation, MemberId, ProtocolName, ProtocolType, TopicName};
 use crate::group::record::{GroupMetadata, MemberMetadata};
-use crate::group::reply::GroupState;
+use crate::group::status::GroupState;
 use alloc::collections::{BTreeMap, BTreeSet};
 use base::{Instant, PartitionIndex, Span, Timestamp};
 

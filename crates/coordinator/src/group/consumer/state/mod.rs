@@ -11,7 +11,7 @@ use super::record::{
     ConsumerMember, ConsumerRecord, GroupEpoch, MemberAssignment, MemberState, ResolvedPattern, TargetEpoch,
 };
 use crate::group::ids::{AssignorName, Epoch, InstanceId, MemberId, ProtocolName, TopicName, TopicPattern};
-use crate::group::reply::GroupState;
+use crate::group::status::GroupState;
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use base::{PartitionIndex, TopicId};
