@@ -11,4 +11,4 @@ mod turn;
 pub(super) use kind::{RosterKind, tombstones};
 pub(super) use live::{Live, LiveRosters, Rosters};
 pub use state::{Roster, RosterFormat, RosterRecord};
-pub(super) use turn::{Turn, refusal};
+pub(super) use turn::Turn;

@@ -12,7 +12,6 @@ use crate::group::shard::Shard;
 use crate::group::topics::Topics;
 use alloc::borrow::Cow;
 use alloc::format;
-use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use base::Now;
@@ -45,10 +44,6 @@ pub(in crate::group) struct Turn<'a, K: RosterKind> {
     sessions: Vec<(MemberId, bool)>,
 }
 
-pub(in crate::group) fn refusal(code: ErrorCode, message: impl Into<String>) -> Refusal {
-    Refusal { code, message: message.into() }
-}
-
 impl Shard<'_> {
     /// Runs a step on a group of this type. With `creates`, it may be one that does not exist.
     pub(in crate::group) fn with_roster<K: RosterKind, T>(
@@ -61,7 +56,7 @@ impl Shard<'_> {
             Some(roster) => Cow::Borrowed(roster),
             None if creates => Cow::Owned(Roster::default()),
             None => {
-                return Err(refusal(
+                return Err(Refusal::new(
                     ErrorCode::GroupIdNotFound,
                     format!("There is no {} group {id}.", K::NAME),
                 ));
@@ -103,7 +98,7 @@ impl Shard<'_> {
         let records: Vec<_> = turn.records.into_iter().map(|record| K::record(id.clone(), record)).collect();
         if records.iter().any(|record| record.size_bound() > bytes_max) {
             let message = "The group does not fit into the records of __consumer_offsets: use shorter names, or more members.";
-            result = Err(refusal(ErrorCode::InvalidRequest, message));
+            result = Err(Refusal::new(ErrorCode::InvalidRequest, message));
         }
         if result.is_ok() {
             turn.live.compared_at = (!turn.is_stale).then_some(version);
@@ -170,7 +165,10 @@ impl<K: RosterKind> Turn<'_, K> {
         if self.group.members.contains_key(member) {
             return Ok(());
         }
-        Err(refusal(ErrorCode::UnknownMemberId, format!("The group has no member {member}. Join again.")))
+        Err(Refusal::new(
+            ErrorCode::UnknownMemberId,
+            format!("The group has no member {member}. Join again."),
+        ))
     }
 
     /// Checks that a member may join, or is in this epoch. One that has missed a response is in the previous one.
@@ -180,13 +178,13 @@ impl<K: RosterKind> Turn<'_, K> {
             let (current, previous) = K::epochs(&self.group.assignment(member));
             if epoch.0 != current && epoch.0 != previous {
                 let message = format!("The member is in epoch {current}, not {epoch}. Join again.");
-                return Err(refusal(ErrorCode::FencedMemberEpoch, message));
+                return Err(Refusal::new(ErrorCode::FencedMemberEpoch, message));
             }
         } else if !self.group.members.contains_key(member)
             && self.group.members.len() as u64 >= self.config.size_max
         {
             let message = format!("The group has as many members as group.{}.max.size allows.", K::NAME);
-            return Err(refusal(ErrorCode::GroupMaxSizeReached, message));
+            return Err(Refusal::new(ErrorCode::GroupMaxSizeReached, message));
         }
         self.sessions.push((member.clone(), true));
         Ok(())

@@ -9,12 +9,12 @@ use crate::group::consumer::GroupEpoch;
 use crate::group::event::Reason;
 use crate::group::ids::GroupId;
 use crate::group::reply::{DeleteError, Reply};
-use crate::group::roster::{RosterKind, RosterRecord, Turn, refusal};
+use crate::group::roster::{RosterKind, RosterRecord, Turn};
 use crate::group::shard::Shard;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use base::{PartitionIndex, Span, TopicId};
-use cluster::controller::Outcome;
+use cluster::controller::{Outcome, Refusal};
 use wire::ErrorCode;
 
 /// Work without a result is given up after this time. The owner has stopped trying by then.
@@ -173,7 +173,7 @@ impl Turn<'_, Share> {
             ShareOffsetsRequest::Alter(_) | ShareOffsetsRequest::Delete(_)
                 if !self.group.members.is_empty() =>
             {
-                Err(refusal(ErrorCode::NonEmptyGroup, "The group has members. Stop them first."))
+                Err(Refusal::new(ErrorCode::NonEmptyGroup, "The group has members. Stop them first."))
             }
             ShareOffsetsRequest::Alter(offsets) => {
                 for (id, index, _) in &offsets {
@@ -181,7 +181,7 @@ impl Turn<'_, Share> {
                     if topic.is_deleting {
                         let message =
                             "The offsets of a topic are being deleted. Delete them again, and then set them.";
-                        return Err(refusal(ErrorCode::InvalidRequest, message));
+                        return Err(Refusal::new(ErrorCode::InvalidRequest, message));
                     }
                     topic.name = self.image.topic_by_id(*id).map_or("", |known| &known.name).into();
                     topic.partitions.entry(index.0).or_insert(false);

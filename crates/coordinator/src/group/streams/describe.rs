@@ -4,11 +4,11 @@ use super::Streams;
 use super::plan::{Plan, inputs};
 use super::tasks::task_ids;
 use crate::group::ids::{GroupId, MemberId};
-use crate::group::roster::{Turn, refusal};
+use crate::group::roster::Turn;
 use crate::group::shard::Shard;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use cluster::controller::Outcome;
+use cluster::controller::{Outcome, Refusal};
 use twox_hash::XxHash3_64;
 use wire::stored::streams_group as stored;
 use wire::streams_group_describe::{
@@ -54,7 +54,10 @@ impl Shard<'_> {
         self.with_roster::<Streams, _>(id, false, |turn| {
             turn.check_known(member)?;
             if turn.group.topics.as_ref().is_none_or(|topology| topology.epoch != epoch) {
-                return Err(refusal(ErrorCode::InvalidRequest, "The group's topology has another epoch."));
+                return Err(Refusal::new(
+                    ErrorCode::InvalidRequest,
+                    "The group's topology has another epoch.",
+                ));
             }
             turn.live.extra.description = Some(description);
             Ok(())

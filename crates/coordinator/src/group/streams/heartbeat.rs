@@ -11,14 +11,14 @@ use crate::group::hard::HardGroup;
 use crate::group::ids::{Epoch, GroupId, MemberId, TopicName};
 use crate::group::record::Record;
 use crate::group::reply::Reply;
-use crate::group::roster::{RosterRecord, Turn, refusal};
+use crate::group::roster::{RosterRecord, Turn};
 use crate::group::shard::Shard;
 use alloc::format;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use base::Span;
-use cluster::controller::Outcome;
+use cluster::controller::{Outcome, Refusal};
 use wire::ErrorCode;
 use wire::stored::streams_group as stored;
 use wire::streams_group_heartbeat::{
@@ -136,7 +136,7 @@ impl Turn<'_, Streams> {
 
     fn check_instance(&self, id: &MemberId, request: &StreamsGroupHeartbeatRequest) -> Outcome<()> {
         if self.holder(request).is_some_and(|holder| holder != *id) {
-            return Err(refusal(
+            return Err(Refusal::new(
                 ErrorCode::FencedInstanceId,
                 "Another member has the same group.instance.id.",
             ));
@@ -153,7 +153,7 @@ impl Turn<'_, Streams> {
         if assignment.member_epoch != Epoch::AWAY.0 {
             let message =
                 "Another member has the same group.instance.id. It has to leave, or its session has to end.";
-            return Err(refusal(ErrorCode::UnreleasedInstanceId, message));
+            return Err(Refusal::new(ErrorCode::UnreleasedInstanceId, message));
         }
         let (member, target) = (self.group.members.get(&old).cloned(), self.group.targets.get(&old).cloned());
         let is_same =
@@ -235,7 +235,7 @@ impl Turn<'_, Streams> {
             Some(old) if new.epoch < old.epoch && !was_empty => return Ok(()),
             Some(_) if !was_empty => {
                 let message = "The group's members run another topology. Stop all of them before you start the new one.";
-                return Err(refusal(ErrorCode::InvalidRequest, message));
+                return Err(Refusal::new(ErrorCode::InvalidRequest, message));
             }
             Some(_) | None => self.write(RosterRecord::Topics(Some(new.clone()))),
         }

@@ -1,12 +1,11 @@
 //! The tasks and the internal topics that follow from a topology and the cluster's topics.
 
-use crate::group::roster::refusal;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use cluster::Image;
-use cluster::controller::{NewTopic, Outcome, check_topic_name};
+use cluster::controller::{NewTopic, Outcome, Refusal, check_topic_name};
 use wire::stored::streams_group::{
     CopartitionGroup, StreamsGroupTopologyValue as Topology, Subtopology, TopicInfo,
 };
@@ -59,7 +58,7 @@ pub fn topology_topics(topology: &Topology) -> BTreeSet<&Str> {
 
 /// Refuses a topology that no topics could make work.
 pub(super) fn check(topology: &Topology) -> Outcome<()> {
-    let invalid = |message: String| Err(refusal(ErrorCode::StreamsInvalidTopology, message));
+    let invalid = |message: String| Err(Refusal::new(ErrorCode::StreamsInvalidTopology, message));
     let parts = &topology.subtopologies;
     if parts.len() > SUBTOPOLOGIES_MAX {
         return invalid(format!(
@@ -78,7 +77,7 @@ pub(super) fn check(topology: &Topology) -> Outcome<()> {
         let id = &part.subtopology_id;
         if !part.source_topic_regex.is_empty() {
             let message = "Streams groups do not support regular expressions for source topics. Use group.protocol=classic.";
-            return Err(refusal(ErrorCode::InvalidRequest, message));
+            return Err(Refusal::new(ErrorCode::InvalidRequest, message));
         }
         if !ids.insert(id) || inputs(part).next().is_none() {
             return invalid(format!("The subtopology {id} has no source topic, or occurs twice."));
