@@ -109,9 +109,9 @@ impl Replica {
     }
 
     /// A checkpoint of the log as it is now.
-    pub(crate) fn checkpoint(&self, now: Now) -> Option<CheckpointJob> {
+    pub(crate) fn checkpoint(&self) -> Option<CheckpointJob> {
         let mut inner = self.inner();
-        let job = (!inner.role.is_gone()).then(|| inner.log.checkpoint_job(now)).flatten();
+        let job = (!inner.role.is_gone()).then(|| inner.log.checkpoint_job()).flatten();
         inner.background.is_checkpointing &= job.is_some();
         job
     }
@@ -120,7 +120,7 @@ impl Replica {
     pub(crate) fn final_checkpoint(&self) -> Option<CheckpointJob> {
         let mut inner = self.inner();
         let is_needed = !inner.role.is_gone() && inner.log.checkpoint_owed() > 0;
-        is_needed.then(|| inner.log.checkpoint_job(Now::default())).flatten()
+        is_needed.then(|| inner.log.checkpoint_job()).flatten()
     }
 
     /// Updates the log after a checkpoint. True if the partition has to be scheduled for a flush.

@@ -73,7 +73,7 @@ impl Maintenance {
             Need::Checkpoint => {
                 let mut state = self.state();
                 state.to_checkpoint.push_back(replica.clone());
-                state.start_checkpoints(now, fx);
+                state.start_checkpoints(fx);
             }
         }
     }
@@ -96,7 +96,7 @@ impl Maintenance {
             }
         }
         state.start_write_back(fx);
-        state.start_checkpoints(now, fx);
+        state.start_checkpoints(fx);
         state.start_round(now, compaction_pause);
         state.start_compaction(now, fx);
         let next = state.busy.front().map(|(at, _)| *at);
@@ -123,7 +123,7 @@ impl Maintenance {
         }
         let mut state = self.state();
         state.checkpointing -= 1;
-        state.start_checkpoints(now, fx);
+        state.start_checkpoints(fx);
     }
 
     /// A check for removed segments has ended.
@@ -168,11 +168,11 @@ impl State {
         }
     }
 
-    fn start_checkpoints(&mut self, now: Now, fx: &mut Effects) {
+    fn start_checkpoints(&mut self, fx: &mut Effects) {
         while self.checkpointing < CHECKPOINTS_MAX
             && let Some(replica) = self.to_checkpoint.pop_front()
         {
-            if let Some(checkpoint) = replica.checkpoint(now) {
+            if let Some(checkpoint) = replica.checkpoint() {
                 self.checkpointing += 1;
                 fx.jobs.push(Job::Checkpoint { replica, checkpoint });
             }

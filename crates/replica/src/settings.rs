@@ -35,6 +35,5 @@ pub(crate) fn log_config(config: &TopicConfig, producer_expiration: Span) -> Log
         compaction_lag_max: config.compaction_lag_max,
         dirty_ratio_min: config.dirty_ratio_min,
         checkpoint_bytes: LogConfig::CHECKPOINT_BYTES,
-        checkpoint_time: LogConfig::CHECKPOINT_TIME,
     }
 }

@@ -14,7 +14,6 @@ use std::sync::Arc;
 /// What a log remembers about its checkpoints.
 #[derive(Debug)]
 pub(super) struct CheckpointState {
-    at: Instant,
     rolled_at: Instant,
     /// Bytes that the next start would have to read without a checkpoint.
     owed: u64,
@@ -69,14 +68,7 @@ pub struct CheckpointDone {
 
 impl CheckpointState {
     pub(super) fn new(now: Now, owed: u64) -> Self {
-        Self {
-            at: now.mono,
-            rolled_at: now.mono,
-            owed,
-            in_flight: false,
-            pending: Vec::new(),
-            lease: Lease::default(),
-        }
+        Self { rolled_at: now.mono, owed, in_flight: false, pending: Vec::new(), lease: Lease::default() }
     }
 
     pub(super) const fn note_appended(&mut self, bytes: u64) {
@@ -136,15 +128,6 @@ impl Log {
         self.checkpoint.owed
     }
 
-    /// True if enough was written, or long enough ago, that a checkpoint should be taken.
-    #[must_use]
-    pub fn checkpoint_due(&self, now: Now) -> bool {
-        let state = &self.checkpoint;
-        let due = state.owed >= self.config.checkpoint_bytes
-            || now.mono.since(state.at) >= self.config.checkpoint_time;
-        (state.owed > 0 || !state.pending.is_empty()) && due && !state.in_flight
-    }
-
     /// The partition is deleted: jobs that were made for it touch nothing any more under its directory's name,
     /// which another may bear soon. Waits for one that is at it.
     pub fn abandon(&mut self) {
@@ -152,7 +135,7 @@ impl Log {
     }
 
     /// A checkpoint of the log as it is now. `None` if one is under way.
-    pub fn checkpoint_job(&mut self, now: Now) -> Option<CheckpointJob> {
+    pub fn checkpoint_job(&mut self) -> Option<CheckpointJob> {
         if self.checkpoint.in_flight {
             return None;
         }
@@ -176,7 +159,7 @@ impl Log {
         };
         self.flush.want_index();
         self.checkpoint.in_flight = true;
-        (self.checkpoint.at, self.checkpoint.owed) = (now.mono, 0);
+        self.checkpoint.owed = 0;
         Some(job)
     }
 

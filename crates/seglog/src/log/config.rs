@@ -50,8 +50,6 @@ pub struct LogConfig {
     pub producer_expiration: Span,
     /// Bytes after which a checkpoint is due.
     pub checkpoint_bytes: u64,
-    /// Time after which a checkpoint is due if anything was written.
-    pub checkpoint_time: Span,
 }
 
 impl Default for LogConfig {
@@ -77,7 +75,6 @@ impl Default for LogConfig {
             dirty_ratio_min: 0.5,
             producer_expiration: Span::from_secs(24 * 3600),
             checkpoint_bytes: Self::CHECKPOINT_BYTES,
-            checkpoint_time: Self::CHECKPOINT_TIME,
         }
     }
 }
@@ -85,8 +82,6 @@ impl Default for LogConfig {
 impl LogConfig {
     /// The usual `checkpoint_bytes`, which no topic setting changes.
     pub const CHECKPOINT_BYTES: u64 = 64 << 20;
-    /// The usual `checkpoint_time`, which no topic setting changes.
-    pub const CHECKPOINT_TIME: Span = Span::from_secs(5);
 
     /// How much time the segment at `base` spans at most. The active segment is not compacted, so
     /// `max.compaction.lag.ms` limits it, too.

@@ -57,7 +57,7 @@ fn written(seed: u64) -> MemDisk {
         )
         .unwrap();
     }
-    let done = log.checkpoint_job(Now::default()).unwrap().run().unwrap();
+    let done = log.checkpoint_job().unwrap().run().unwrap();
     log.checkpointed(done);
     dir.flush_round(Vec::from_iter(log.flush_job())).unwrap();
     dir.flush_round(Vec::new()).unwrap();

@@ -1,16 +1,14 @@
 //! ListGroups, DescribeGroups, DeleteGroups.
 
-use super::{code_of, group_ids, labels, opt_str, str_of, str_or_empty};
+use super::{code_of, labels, opt_str, str_of, str_or_empty};
 use crate::group::command::ListGroups;
 use crate::group::ids::GroupId;
 use crate::group::reply::{self, DeleteError, DescribedMember};
 use crate::group::status::GroupState;
 use alloc::format;
 use alloc::vec::Vec;
-use wire::delete_groups::{DeletableGroupResult, DeleteGroupsRequest};
-use wire::describe_groups::{
-    DescribeGroupsRequest, DescribeGroupsResponse, DescribedGroup, DescribedGroupMember,
-};
+use wire::delete_groups::DeletableGroupResult;
+use wire::describe_groups::{DescribeGroupsResponse, DescribedGroup, DescribedGroupMember};
 use wire::list_groups::{ListGroupsRequest, ListedGroup};
 use wire::{ErrorCode, Str};
 
@@ -31,12 +29,6 @@ pub fn listed_groups(groups: Vec<reply::ListedGroup>) -> Vec<ListedGroup> {
         ..ListedGroup::default()
     });
     listed.collect()
-}
-
-/// The groups that a DescribeGroups request asks about, which may belong to several shards.
-#[must_use]
-pub fn describe_command(request: &DescribeGroupsRequest) -> Vec<GroupId> {
-    group_ids(&request.groups)
 }
 
 /// One shard's part of the answer to a DescribeGroups request. The broker adds the authorized operations.
@@ -79,12 +71,6 @@ pub fn downgrade_describe(response: &mut DescribeGroupsResponse) {
             group.error_message = None;
         }
     }
-}
-
-/// The groups that a DeleteGroups request names, which may belong to several shards.
-#[must_use]
-pub fn delete_command(request: &DeleteGroupsRequest) -> Vec<GroupId> {
-    group_ids(&request.groups_names)
 }
 
 /// One shard's part of the answer to a DeleteGroups request.

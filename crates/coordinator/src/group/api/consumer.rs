@@ -13,8 +13,7 @@ use alloc::string::ToString;
 use alloc::vec::Vec;
 use base::{PartitionIndex, Span, TopicId, Uuid};
 use wire::consumer_group_describe::{
-    Assignment as DescribedAssignment, ConsumerGroupDescribeRequest, DescribedGroup, Member,
-    TopicPartitions as NamedPartitions,
+    Assignment as DescribedAssignment, DescribedGroup, Member, TopicPartitions as NamedPartitions,
 };
 use wire::consumer_group_heartbeat::{
     Assignment, ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, RequestTopicPartitions,
@@ -133,12 +132,6 @@ fn assignment(partitions: &Partitions) -> Assignment {
         ..TopicPartitions::default()
     });
     Assignment { topic_partitions: topics.collect(), ..Assignment::default() }
-}
-
-/// The groups that a ConsumerGroupDescribe request asks about, which may belong to several shards.
-#[must_use]
-pub fn describe_consumers_command(request: &ConsumerGroupDescribeRequest) -> Vec<GroupId> {
-    super::group_ids(&request.group_ids)
 }
 
 /// One shard's part of the response to a ConsumerGroupDescribe request. The broker adds the authorized operations, and hides

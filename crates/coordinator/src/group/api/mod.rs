@@ -15,7 +15,7 @@ pub use classic::*;
 pub use consumer::*;
 pub use offsets::*;
 
-use super::ids::{GroupId, Label};
+use super::ids::Label;
 use bytes::Bytes;
 use wire::{ErrorCode, Str};
 
@@ -43,10 +43,6 @@ fn str_or_empty(text: Option<&impl AsRef<str>>) -> Str {
 
 fn copied(bytes: &Bytes) -> Bytes {
     Bytes::copy_from_slice(bytes)
-}
-
-fn group_ids(names: &[Str]) -> alloc::vec::Vec<GroupId> {
-    names.iter().map(|name| GroupId::from(name.as_str())).collect()
 }
 
 fn labels(names: &[Str]) -> alloc::vec::Vec<Label> {

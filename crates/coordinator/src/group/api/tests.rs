@@ -2,8 +2,8 @@ use super::*;
 use crate::Token;
 use crate::group::{
     Command, CommitError, DeleteOffsetsError, DescribedGroup, FetchedOffset, FetchedTopic, Generation,
-    GroupConfig, GroupMachine, GroupState, Hard, HeartbeatError, JoinError, JoinRefused, LeaveError, Left,
-    MemberId, Reply, Soft, TopicName, TopicOutcome,
+    GroupConfig, GroupId, GroupMachine, GroupState, Hard, HeartbeatError, JoinError, JoinRefused, LeaveError,
+    Left, MemberId, Reply, Soft, TopicName, TopicOutcome,
 };
 use base::{Instant, Machine, Now, PartitionIndex, Span, Timestamp, TopicId};
 use std::vec;
@@ -99,7 +99,7 @@ fn a_member_comes_and_goes_by_wire_messages() {
     let synced = sync_response(result);
     assert_eq!((synced.error_code, &synced.assignment[..]), (0, &b"work"[..]));
 
-    let described = shard.ask(Command::Describe(Token(3), group_ids(&["g".into()]))).pop();
+    let described = shard.ask(Command::Describe(Token(3), vec!["g".into()])).pop();
     let Some(Reply::Describe(groups)) = described else { panic!("no answer") };
     let described = described_groups(groups).remove(0);
     assert_eq!((&described.group_state[..], &described.protocol_data[..]), ("Stable", "range"));

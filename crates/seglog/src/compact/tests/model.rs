@@ -232,7 +232,7 @@ impl Rig {
     fn checkpoint_if_due(&mut self) {
         match self.checkpoint.take() {
             Some(job) => self.log.checkpointed(job.run().unwrap()),
-            None => self.checkpoint = self.log.checkpoint_job(self.now()),
+            None => self.checkpoint = self.log.checkpoint_job(),
         }
     }
 

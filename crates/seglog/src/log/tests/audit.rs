@@ -37,7 +37,7 @@ fn fill(log: &mut Log, batches: usize) -> Vec<i64> {
 }
 
 fn close(mut log: Log) {
-    checkpoint(&mut log, at(0));
+    checkpoint(&mut log);
     flush_twice(&mut log);
 }
 
@@ -132,7 +132,7 @@ fn only_a_log_that_is_known_to_have_no_transactions_needs_no_audit() {
         if history.starts_with("transactional") {
             begin(&mut log, 1);
             end(&mut log, 1, EndTxn::Abort);
-            checkpoint(&mut log, at(0));
+            checkpoint(&mut log);
         }
         if history == "transactional" {
             flush_twice(&mut log);

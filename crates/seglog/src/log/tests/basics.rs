@@ -259,7 +259,7 @@ fn truncation_cuts_batches_segments_epochs_and_producers() {
         let checked = CheckedBatches::from_produce(&bytes).unwrap();
         log.append(&checked, CLIENT, LeaderEpoch(k / 10), at(0)).unwrap();
         if k % 7 == 0 {
-            checkpoint(&mut log, at(0));
+            checkpoint(&mut log);
         }
     }
     flush_twice(&mut log);
@@ -392,7 +392,7 @@ fn jobs_of_a_deleted_partition_do_not_affect_the_next_one_with_its_name() {
     flush(&mut old);
     old.begin_epoch(LeaderEpoch(7));
     append(&mut old, &plain(3)).unwrap();
-    let checkpoint = old.checkpoint_job(at(1)).unwrap();
+    let checkpoint = old.checkpoint_job().unwrap();
     let flush_job = old.flush_job().unwrap();
     let middle = EndOffset(old.active_base().0);
     let trim = old.delete_records(middle, old.end()).unwrap().unwrap();

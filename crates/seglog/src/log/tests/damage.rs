@@ -13,7 +13,7 @@ fn full_log() -> (MemDisk, Vec<BatchHeader>) {
         let checked = CheckedBatches::from_produce(&bytes).unwrap();
         log.append(&checked, CLIENT, LeaderEpoch(k / 15), at(0)).unwrap();
     }
-    checkpoint(&mut log, at(0));
+    checkpoint(&mut log);
     flush_twice(&mut log);
     let all = read_all(&mut log, EndOffset(0)).unwrap();
     (disk, all)
@@ -117,7 +117,7 @@ fn a_rotten_producer_field_neither_fences_a_producer_nor_drops_its_next_batch() 
         (0..4).for_each(|sequence| _ = append(&mut log, &of_producer(4, sequence)).unwrap());
         append(&mut log, &of_producer(5, 0)).unwrap();
         (0..40).for_each(|_| _ = append(&mut log, &plain(1)).unwrap());
-        has_snapshot.then(|| checkpoint(&mut log, at(0)));
+        has_snapshot.then(|| checkpoint(&mut log));
         flush_twice(&mut log);
         let (size, mut opened) = (of_producer(4, 0).len() as u64, 0);
         for bit in [1, 4].into_iter().flat_map(|k| (k * size + FIELDS.start) * 8..(k * size + FIELDS.end) * 8)

@@ -105,8 +105,8 @@ pub(super) fn flush_twice(log: &mut Log) {
     let _ = log.dir().flush_round(Vec::new()).unwrap();
 }
 
-pub(super) fn checkpoint(log: &mut Log, now: Now) {
-    if let Some(job) = log.checkpoint_job(now) {
+pub(super) fn checkpoint(log: &mut Log) {
+    if let Some(job) = log.checkpoint_job() {
         let done = job.run().unwrap();
         log.checkpointed(done);
     }

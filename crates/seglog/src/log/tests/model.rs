@@ -212,9 +212,10 @@ impl Rig {
 
     fn checkpoint(&mut self) -> Result<(), ()> {
         self.note("checkpoint");
-        let now = self.now();
+        // Advances the clock.
+        self.now();
         match self.checkpointing.take() {
-            None => self.checkpointing = self.log().checkpoint_job(now),
+            None => self.checkpointing = self.log().checkpoint_job(),
             Some(job) => {
                 let done = job.run().map_err(|_| ())?;
                 self.log().checkpointed(done);

@@ -26,7 +26,7 @@ fn fill(dir: &Arc<LogDir>) -> Log {
 }
 
 fn close(log: &mut Log) {
-    checkpoint(log, at(0));
+    checkpoint(log);
     flush(log);
     let ends = crate::text::Offsets::from([(name(), log.end())]);
     let starts = crate::text::Offsets::from([(name(), log.start())]);

@@ -63,7 +63,7 @@ fn only_the_tail_past_the_flush_point_is_checked() {
             append(&mut log, &plain(3)).unwrap();
         }
         flush_twice(&mut log);
-        checkpoint(&mut log, at(0));
+        checkpoint(&mut log);
         drop(log);
         let before = disk.operations();
         open_with(&disk, small()).unwrap();
@@ -240,7 +240,7 @@ fn a_retry_after_a_restart_is_still_a_retry() {
         let mut log = create_with(&disk, small());
         append(&mut log, &from(0)).unwrap();
         if with_snapshot {
-            checkpoint(&mut log, at(0));
+            checkpoint(&mut log);
         }
         append(&mut log, &from(2)).unwrap();
         flush_twice(&mut log);
@@ -273,7 +273,7 @@ fn the_whole_window_is_there_after_a_restart() {
         append(&mut log, &from(sequence)).unwrap();
         append(&mut log, &plain(3)).unwrap();
     }
-    checkpoint(&mut log, at(0));
+    checkpoint(&mut log);
     flush_twice(&mut log);
     drop(log);
     let (mut log, _) = open_with(&crashed(&disk, 1, 0), small()).unwrap();
@@ -293,10 +293,10 @@ fn producer_states_outlive_the_data_they_came_from() {
     for k in 0..60 {
         append(&mut log, &plain(3)).unwrap();
         if k % 10 == 0 {
-            checkpoint(&mut log, at(0));
+            checkpoint(&mut log);
         }
     }
-    checkpoint(&mut log, at(0));
+    checkpoint(&mut log);
     flush_twice(&mut log);
     log.delete_records(log.end(), log.end()).unwrap().unwrap().run().unwrap().run().unwrap();
     flush_twice(&mut log);
@@ -313,7 +313,7 @@ fn unneeded_snapshots_are_removed() {
         let meta =
             BatchMeta { producer_id: 7, producer_epoch: 0, base_sequence: k * 3, ..BatchMeta::default() };
         append(&mut log, &batch(meta, 3, 20, 5, b'p')).unwrap();
-        checkpoint(&mut log, at(0));
+        checkpoint(&mut log);
     }
     let snapshots = files(&disk).into_iter().filter(|name| name.ends_with(".snapshot")).count();
     assert!(snapshots <= log.segments() + 2, "{snapshots} snapshots of {} segments", log.segments());
@@ -327,7 +327,7 @@ fn without_producers_there_is_no_scan_for_them() {
     for _ in 0..300 {
         append(&mut log, &plain(3)).unwrap();
     }
-    checkpoint(&mut log, at(0));
+    checkpoint(&mut log);
     flush_twice(&mut log);
     drop(log);
     assert!(files(&disk).iter().all(|name| !name.ends_with(".snapshot")));

@@ -256,7 +256,7 @@ fn snapshots_of_deleted_segments_are_not_kept_for_the_next_checkpoint() {
     let disk = MemDisk::new();
     let mut log = segments_of_one_batch(&disk, 20);
     log.delete_records(EndOffset(18), log.end()).unwrap().unwrap().run().unwrap().run().unwrap();
-    checkpoint(&mut log, at(1));
+    checkpoint(&mut log);
     assert_eq!(offsets_of(&disk, ".snapshot"), [18, 19, 20]);
 }
 

@@ -79,7 +79,7 @@ fn logs_that_were_closed_cleanly_need_no_flush() {
     for number in 0..MANY {
         let dir = open_dir(&disk);
         let mut log = recover(&dir, number).and_then(Unsettled::settle).unwrap();
-        checkpoint(&mut log, at(0));
+        checkpoint(&mut log);
         flush_twice(&mut log);
     }
     let dir = open_dir(&disk);

@@ -106,7 +106,7 @@ impl Rig {
         match self.rng.below(100) {
             0..70 => self.append(),
             70..78 => flush(&mut self.log),
-            78..82 => checkpoint(&mut self.log, at(0)),
+            78..82 => checkpoint(&mut self.log),
             82..84 => self.log.release(),
             84..86 => {
                 let end = self.log.end().0;
@@ -228,7 +228,7 @@ pub(super) fn aborted_log() -> (MemDisk, Vec<i64>) {
         let bytes = EndTxnMarker { end, coordinator_epoch: 0 }.batch(4, k + 1, at(0).wall);
         log.append(&CheckedBatches::from_broker(&bytes).unwrap(), V2, LeaderEpoch(3), at(0)).unwrap();
     }
-    checkpoint(&mut log, at(0));
+    checkpoint(&mut log);
     flush_twice(&mut log);
     (disk, committed)
 }
@@ -344,7 +344,7 @@ fn aborted_records_stay_hidden_after_a_removed_directory_is_written_back() {
     let mut rig = Rig::new(1);
     let write = |rig: &mut Rig| {
         (0..20).for_each(|_| rig.append());
-        checkpoint(&mut rig.log, at(0));
+        checkpoint(&mut rig.log);
         flush_twice(&mut rig.log);
     };
     // Without a handle cache, which would close the removed files.

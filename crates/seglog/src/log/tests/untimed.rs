@@ -16,7 +16,7 @@ fn write(log: &mut Log, timestamps: &[i64], bytes: usize, is_untimed: bool) {
 
 fn reopen(disk: &MemDisk, mut log: Log) -> Log {
     flush_twice(&mut log);
-    checkpoint(&mut log, at(0));
+    checkpoint(&mut log);
     flush_twice(&mut log);
     let config = log.config().clone();
     drop(log);
