@@ -8,8 +8,6 @@
 //! changes of the in-sync replicas are decided here ([`isr_changes`]).
 
 mod donors;
-#[cfg(test)]
-mod failover;
 mod fetcher;
 mod grouping;
 mod isr_changes;

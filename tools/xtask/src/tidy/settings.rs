@@ -45,7 +45,7 @@ const NAMED: &[(&str, &str, &str)] = &[
     ("ottla.store.ca.file", "crates/cli/tests/startup.rs", "a_store_that_lacks_a_ca_or_a_supported_identity_names_what_works"),
     ("ottla.store.instance.credentials", "crates/cli/tests/backups/tiers.rs", "a_node_asks_for_instance_credentials_only_if_it_may"),
     ("process.roles", "crates/broker/src/metadata/tests.rs", "controllers_and_brokers_may_be_nodes_of_their_own"),
-    ("replica.selector.class", "crates/broker/src/replication/failover.rs", "a_consumer_reads_committed_records_from_the_replica_in_its_rack"),
+    ("replica.selector.class", "crates/broker/src/replication/tests/failover.rs", "a_consumer_reads_committed_records_from_the_replica_in_its_rack"),
     ("sasl.jaas.config", "crates/broker/src/node_tests/security.rs", "each_setting_takes_effect"),
     ("sasl.kerberos.principal.to.local.rules", "tools/xtask/src/test/clients/secure/kerberos.rs", "check"),
 ];

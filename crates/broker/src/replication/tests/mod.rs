@@ -1,5 +1,7 @@
-//! Stories of replicas that follow each other, without sockets and without metadata owners.
+//! Stories of replicas that follow each other, without sockets and without metadata owners. [`failover`] runs whole
+//! clusters.
 
+mod failover;
 mod throttled;
 mod trouble;
 mod world;
