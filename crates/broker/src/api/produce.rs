@@ -26,7 +26,7 @@ pub(super) fn handle(
         topic.partition_data.iter().map(|part| (topic.name.as_str(), topic.topic_id, part.index))
     });
     let Some(raw) = reactor.unless_about_to_lead::<Produce>(raw, partitions) else { return Ok(()) };
-    let Some(raw) = reactor.unless_churning(raw, &request, fx) else { return Ok(()) };
+    let Some(raw) = reactor.throttle_new_producer_ids(raw, &request, fx) else { return Ok(()) };
     let Some(raw) = reactor.unless_validating(raw, &request, now, fx) else { return Ok(()) };
     let verdicts = match reactor.check_schemas(&request, &raw, now) {
         Ok(verdicts) => verdicts,

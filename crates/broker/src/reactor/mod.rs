@@ -71,7 +71,7 @@ pub struct Reactor {
     pub(crate) produces: produce::DelayedProduces,
     verifying: verification::AwaitingVerification,
     fetches: fetch::Fetches,
-    trims: trim::Trims,
+    delete_records: trim::DeleteRecordsPurgatory,
     searches: list_offsets::Searches,
     awaiting_flushes: awaiting_flushes::AwaitingFlushes,
     turns: new_producers::Turns,
@@ -83,7 +83,7 @@ pub struct Reactor {
     /// Connections whose deferred frames can begin.
     unblocked: BTreeSet<ConnId>,
     /// Requests that wait for a reply of the controller, by ticket.
-    asking: BTreeMap<u64, Asking>,
+    controller_requests: BTreeMap<u64, PendingControllerRequest>,
     next_ticket: u64,
     /// Requests so far that came without a connection of their own.
     inner: u64,
@@ -96,12 +96,12 @@ pub struct Reactor {
 
 /// A request that waits for the controller.
 #[derive(Debug)]
-struct Asking {
+struct PendingControllerRequest {
     token: Token,
     caller: Arc<Caller>,
     /// The topics that are created automatically for it.
     topics: Vec<String>,
-    /// The same for the audit log.
+    /// The changes that its command names, for the audit log.
     changes: Vec<String>,
 }
 
@@ -130,7 +130,7 @@ impl Reactor {
             produces: produce::DelayedProduces::default(),
             verifying: verification::AwaitingVerification::default(),
             fetches: fetch::Fetches::new(sessions),
-            trims: trim::Trims::default(),
+            delete_records: trim::DeleteRecordsPurgatory::default(),
             searches: list_offsets::Searches::default(),
             awaiting_flushes: awaiting_flushes::AwaitingFlushes::default(),
             turns: new_producers::Turns::new(),
@@ -140,7 +140,7 @@ impl Reactor {
             charges: throttle::Charges::default(),
             validator: Validator::default(),
             unblocked: BTreeSet::new(),
-            asking: BTreeMap::new(),
+            controller_requests: BTreeMap::new(),
             next_ticket: 0,
             inner: 0,
             now: Instant::from_nanos(0),
@@ -205,7 +205,7 @@ impl Reactor {
     fn expire(&mut self, now: Now, fx: &mut Effects) {
         self.expire_produces(now, fx);
         self.expire_fetches(now, fx);
-        self.expire_trims(now, fx);
+        self.expire_delete_records(now, fx);
         self.searches.repeat_due(now, fx);
         self.expire_awaiting_flushes(now, fx);
         self.expire_turns(now, fx);
@@ -216,7 +216,7 @@ impl Reactor {
         let next = [
             self.produces.next_deadline(),
             self.fetches.next_deadline(),
-            self.trims.next_deadline(),
+            self.delete_records.next_deadline(),
             self.searches.next_deadline(),
             self.awaiting_flushes.next_deadline(),
             self.turns.first().map(|(at, _)| *at),
@@ -432,11 +432,11 @@ impl Reactor {
         let Some(connection) = self.connections.get_mut(&token.conn) else { return };
         let topics = if let Command::CreateTopics { topics, .. } = &command { &topics[..] } else { &[] };
         let topics = topics.iter().map(|topic| topic.name.clone()).collect();
-        let asking = Asking { token, caller: raw.caller.clone(), topics, changes: audit::named(&command) };
+        let (caller, changes) = (raw.caller.clone(), audit::named(&command));
         connection.keep(raw);
         let ticket = self.next_ticket;
         self.next_ticket += 1;
-        self.asking.insert(ticket, asking);
+        self.controller_requests.insert(ticket, PendingControllerRequest { token, caller, topics, changes });
         fx.send(MetadataMail::Command { from: self.owner(), ticket, command });
     }
 
@@ -470,7 +470,8 @@ impl Reactor {
         if let cluster::controller::Reply::ProducerIds { first, count } = reply {
             self.shared.producer_ids.refill(first, count);
         }
-        let Some(Asking { token, caller, changes, topics }) = self.asking.remove(&ticket) else { return };
+        let Some(pending) = self.controller_requests.remove(&ticket) else { return };
+        let PendingControllerRequest { token, caller, changes, topics } = pending;
         audit::record(&self.view, &caller, ApiKey::CreateTopics, audit::decided(&changes, &reply));
         let Some(mut raw) = self.take_kept(token) else { return };
         raw.checks.created = awaiting_leaders::existing(topics, &reply);

@@ -23,8 +23,9 @@ const WATCHED_FROM: usize = 5;
 pub(super) type Turns = BTreeSet<(Instant, u64)>;
 
 impl Reactor {
-    /// Returns the request, unless it has to wait or is refused.
-    pub(crate) fn unless_churning(
+    /// Applies the limit of producer ids. Returns the request if it may continue, and `None` if it is delayed or its
+    /// connection is closed.
+    pub(crate) fn throttle_new_producer_ids(
         &mut self,
         mut raw: RawRequest,
         request: &ProduceRequest,

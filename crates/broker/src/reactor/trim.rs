@@ -12,9 +12,9 @@ use base::{EndOffset, Instant, Now, hit};
 use std::collections::{BTreeMap, BTreeSet};
 use wire::ErrorCode;
 
-/// A request, and the new log start offsets of its partitions.
+/// A DeleteRecords request that waits, and the new log start offsets of its partitions.
 #[derive(Debug)]
-struct DelayedTrim {
+struct DelayedDeleteRecords {
     raw: RawRequest,
     outcomes: Vec<Result<EndOffset, ErrorCode>>,
     /// The partitions that the response waits for, by their position.
@@ -22,13 +22,13 @@ struct DelayedTrim {
     deadline: Instant,
 }
 
-/// All that wait, by ticket. Bounded by the requests in flight.
+/// The delayed DeleteRecords requests, by ticket. Bounded by the requests in flight.
 #[derive(Debug, Default)]
-pub(super) struct Trims {
-    waiting: BTreeMap<u64, DelayedTrim>,
+pub(super) struct DeleteRecordsPurgatory {
+    waiting: BTreeMap<u64, DelayedDeleteRecords>,
 }
 
-impl Trims {
+impl DeleteRecordsPurgatory {
     pub(super) fn next_deadline(&self) -> Option<Instant> {
         self.waiting.values().map(|waiting| waiting.deadline).min()
     }
@@ -58,42 +58,42 @@ impl Reactor {
             }));
         }
         let deadline = now.mono + delete_records_timeout(&raw);
-        let waiting = DelayedTrim { raw, outcomes, waits, deadline };
+        let waiting = DelayedDeleteRecords { raw, outcomes, waits, deadline };
         if waiting.waits.is_empty() {
-            return self.answer_trim(waiting, fx);
+            return self.answer_delete_records(waiting, fx);
         }
-        self.trims.waiting.insert(ticket, waiting);
+        self.delete_records.waiting.insert(ticket, waiting);
     }
 
     /// The in-sync replicas of a partition have deleted the records, or this node is not its leader any more.
     pub(super) fn trim_committed(&mut self, ticket: u64, part: u32, is_committed: bool, fx: &mut Effects) {
-        let Some(waiting) = self.trims.waiting.get_mut(&ticket) else { return };
+        let Some(waiting) = self.delete_records.waiting.get_mut(&ticket) else { return };
         let place = part as usize;
         if waiting.waits.remove(&place) && !is_committed {
             waiting.outcomes[place] = Err(ErrorCode::NotLeaderOrFollower);
         }
         if waiting.waits.is_empty()
-            && let Some(waiting) = self.trims.waiting.remove(&ticket)
+            && let Some(waiting) = self.delete_records.waiting.remove(&ticket)
         {
-            self.answer_trim(waiting, fx);
+            self.answer_delete_records(waiting, fx);
         }
     }
 
     /// Answers the requests whose time is over: the records are deleted here, but perhaps not on all replicas.
-    pub(super) fn expire_trims(&mut self, now: Now, fx: &mut Effects) {
-        let is_over = |waiting: &DelayedTrim| waiting.deadline <= now.mono;
-        let over = self.trims.waiting.iter().filter(|(_, waiting)| is_over(waiting));
+    pub(super) fn expire_delete_records(&mut self, now: Now, fx: &mut Effects) {
+        let is_over = |waiting: &DelayedDeleteRecords| waiting.deadline <= now.mono;
+        let over = self.delete_records.waiting.iter().filter(|(_, waiting)| is_over(waiting));
         for ticket in over.map(|(ticket, _)| *ticket).collect::<Vec<_>>() {
             hit!(deletion_timed_out);
-            let Some(mut waiting) = self.trims.waiting.remove(&ticket) else { continue };
+            let Some(mut waiting) = self.delete_records.waiting.remove(&ticket) else { continue };
             for place in &waiting.waits {
                 waiting.outcomes[*place] = Err(ErrorCode::RequestTimedOut);
             }
-            self.answer_trim(waiting, fx);
+            self.answer_delete_records(waiting, fx);
         }
     }
 
-    fn answer_trim(&mut self, waiting: DelayedTrim, fx: &mut Effects) {
+    fn answer_delete_records(&mut self, waiting: DelayedDeleteRecords, fx: &mut Effects) {
         match delete_records_response(&self.view, &waiting.raw, waiting.outcomes) {
             Ok(response) => self.complete(waiting.raw.token, response, fx),
             Err(error) => {

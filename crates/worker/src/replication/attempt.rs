@@ -211,13 +211,13 @@ impl<'a, 'm> Attempt<'a, 'm> {
         let has_target_moved =
             self.target.as_mut().filter(|_| !is_held).map_or(Ok(false), |target| target.commit(is_idle))?;
         let read = std::mem::take(&mut self.read);
-        cx.books.borrow_mut().head.records_in += read;
+        cx.state.borrow_mut().head.records_in += read;
         let has_warnings = self.note_warnings();
         let is_forced = has_warnings || (is_idle && has_target_moved);
         match &mut self.topics {
             Some(topics) => topics.commit(is_forced, is_idle)?,
             None if is_forced => cx.commit(Vec::new(), Vec::new())?,
-            None => cx.monitor.borrow_mut().note(&cx.books.borrow().head),
+            None => cx.monitor.borrow_mut().note(&cx.state.borrow().head),
         }
         if let Some(lsn) = Ledger::confirmable(self.ledgers().map(|ledger| &*ledger)) {
             self.feed.link.confirm(lsn);
@@ -242,7 +242,7 @@ impl<'a, 'm> Attempt<'a, 'm> {
 
     /// Returns whether they have changed.
     fn note_warnings(&self) -> bool {
-        let (name, head) = (&self.cx.task.name, &mut self.cx.books.borrow_mut().head);
+        let (name, head) = (&self.cx.task.name, &mut self.cx.state.borrow_mut().head);
         let of_target = self.target.iter().flat_map(Target::warnings);
         let of_topics = self.topics.iter().flat_map(|topics| topics.register.warnings(name));
         let warnings = monitor::shortened(
@@ -303,7 +303,7 @@ impl<'a, 'm> Attempt<'a, 'm> {
     }
 
     fn operation(&self) -> Option<&'a Operation> {
-        self.cx.books.borrow().command(self.cx.task).map(|command| &command.operation)
+        self.cx.state.borrow().command(self.cx.task).map(|command| &command.operation)
     }
 
     fn compares(&self) -> bool {
@@ -350,8 +350,8 @@ impl<'a, 'm> Attempt<'a, 'm> {
         let cx = self.cx;
         let servers = [&cx.source].into_iter().chain(&cx.target).map(|own| own.server.to_string());
         let loaded = (cx.generation, Vec::from_iter(servers));
-        if cx.books.borrow().head.loaded != loaded {
-            cx.books.borrow_mut().head.loaded = loaded;
+        if cx.state.borrow().head.loaded != loaded {
+            cx.state.borrow_mut().head.loaded = loaded;
             cx.commit(Vec::new(), Vec::new())?;
         }
         Ok(())
@@ -430,7 +430,7 @@ impl<'a, 'm> Attempt<'a, 'm> {
         let receipt =
             self.cx.task.command.as_ref().map(|own| own.receipt(report.summary.clone(), &report.problems));
         self.cx.monitor.borrow_mut().script = report.script();
-        self.cx.books.borrow_mut().head.receipt = receipt;
+        self.cx.state.borrow_mut().head.receipt = receipt;
         Ok(self.cx.commit(Vec::new(), Vec::new())?)
     }
 }

@@ -1,8 +1,8 @@
 //! What lasts for as long as the worker of a replication, and the waits during which it reports its status.
 
-use super::books::Books;
 use super::halt::Halt;
 use super::monitor::Monitor;
+use super::state::ReplicationState;
 use super::watch::{self, Watch};
 use super::{Job, publication_names, server, slot_name};
 use crate::clock;
@@ -32,7 +32,7 @@ pub(super) struct Context<'a> {
     /// That of insertions, and that of updates and deletions.
     pub(super) publications: [String; 2],
     pub(super) watch: Watch,
-    pub(super) books: RefCell<Books<'a>>,
+    pub(super) state: RefCell<ReplicationState<'a>>,
     pub(super) monitor: RefCell<Monitor<'a>>,
 }
 
@@ -40,7 +40,7 @@ impl<'a> Context<'a> {
     pub(super) fn new(
         job: Job<'a>,
         cluster: &'a Cluster,
-        books: Books<'a>,
+        state: ReplicationState<'a>,
         monitor: Monitor<'a>,
     ) -> Result<Self, Stop> {
         let Job { task, options, generation, place } = job;
@@ -51,7 +51,7 @@ impl<'a> Context<'a> {
             options.publication.clone().map_or_else(|| publication_names(task), |name| [name.clone(), name]);
         let guarded = options.publication.is_none().then(|| publications[1].clone());
         watch.start(source.clone(), slot.clone(), guarded, options.needs_guard)?;
-        let (books, monitor) = (books.into(), monitor.into());
+        let (state, monitor) = (state.into(), monitor.into());
         Ok(Self {
             task,
             cluster,
@@ -63,17 +63,17 @@ impl<'a> Context<'a> {
             slot,
             publications,
             watch,
-            books,
+            state,
             monitor,
         })
     }
 
-    /// Commits the head of its books with records and changed entries. A fenced worker fails here.
+    /// Commits the head of its state with records and changed entries. A fenced worker fails here.
     pub(super) fn commit(&self, records: Vec<ProducerRecord>, entries: Vec<[String; 2]>) -> Result<(), Stop> {
-        let (mut books, mut monitor) = (self.books.borrow_mut(), self.monitor.borrow_mut());
-        books.head.complete_ms = monitor.complete_ms;
-        books.commit(records, entries, &mut monitor.reporter)?;
-        monitor.note(&books.head);
+        let (mut state, mut monitor) = (self.state.borrow_mut(), self.monitor.borrow_mut());
+        state.head.complete_ms = monitor.complete_ms;
+        state.commit(records, entries, &mut monitor.reporter)?;
+        monitor.note(&state.head);
         Ok(())
     }
 

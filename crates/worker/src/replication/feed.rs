@@ -49,7 +49,7 @@ impl Feed {
             Ok((session, confirmed, is_unknown))
         })?;
         let server = &cx.source.server;
-        if is_unknown && cx.books.borrow().head.has_loaded(cx.generation, server) {
+        if is_unknown && cx.state.borrow().head.has_loaded(cx.generation, server) {
             return Err(Halt::elsewhere(&format!(
                 "the source {server} lacks the job's slot and publications"
             )));

@@ -6,7 +6,6 @@
 //! [ledger](postgres::ledger) and [`plan`] have the rules that keep a destination equal to the source.
 
 mod attempt;
-mod books;
 mod catalog;
 mod context;
 mod cutover;
@@ -20,6 +19,7 @@ mod register;
 mod release;
 mod shape;
 mod source;
+mod state;
 mod target;
 mod topics;
 mod verify;
@@ -73,12 +73,12 @@ pub(crate) fn run(job: Job<'_>, cluster: &Cluster, parent: &Parent) -> Result<()
         return Ok(());
     }
     let mut reporter = Reporter::new(parent);
-    let books = books::Books::open(&job, cluster, &mut reporter)?;
-    let mut monitor = monitor::Monitor::new(reporter, slot_name(task), &books.head);
+    let state = state::ReplicationState::open(&job, cluster, &mut reporter)?;
+    let mut monitor = monitor::Monitor::new(reporter, slot_name(task), &state.head);
     if task.is_paused {
         return monitor.report_paused();
     }
-    let (cx, mut memory) = (Context::new(job, cluster, books, monitor)?, Memory::default());
+    let (cx, mut memory) = (Context::new(job, cluster, state, monitor)?, Memory::default());
     let mut pause = PAUSE_MIN;
     loop {
         let Err(halt) = Attempt::start(&cx, &mut memory).and_then(Attempt::run);

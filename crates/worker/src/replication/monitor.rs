@@ -1,6 +1,6 @@
 //! Derives the status of a replication.
 
-use super::books::Head;
+use super::state::Head;
 use super::watch::Watch;
 use crate::clock;
 use crate::job::Reporter;

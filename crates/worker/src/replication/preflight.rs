@@ -51,11 +51,11 @@ const TABLES_SHOWN: usize = 10;
 
 /// A definition that has passed is not checked again, so that its job waits for an outage instead of failing.
 pub(super) fn check_once<'a>(cx: &'a Context<'a>) -> Result<(), Halt> {
-    let (hash, head) = (dataflow::encoding::hash(&cx.task.definition), cx.books.borrow().head.clone());
+    let (hash, head) = (dataflow::encoding::hash(&cx.task.definition), cx.state.borrow().head.clone());
     if head.checked != Some(cx.generation) || head.checked_definition.is_some_and(|checked| checked != hash) {
         check(cx)?;
     }
-    let head = &mut cx.books.borrow_mut().head;
+    let head = &mut cx.state.borrow_mut().head;
     (head.checked, head.checked_definition) = (Some(cx.generation), Some(hash));
     Ok(())
 }

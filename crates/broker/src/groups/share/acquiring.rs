@@ -1,7 +1,7 @@
 //! Acquires records for fetches.
 
 use super::cursor::{Cursor, Found, STEP_BYTES, read_request, waiter};
-use super::led::Led;
+use super::partition::HostedSharePartition;
 use super::requests::{FetchLimits, PartitionOutcome, Pending};
 use super::{Context, Queues};
 use crate::node::effects::Level;
@@ -21,22 +21,23 @@ const THINNED_FROM_BYTES: usize = 1 << 10;
 impl Queues {
     /// The log of a share partition has new records.
     pub(super) fn readable(&mut self, number: u64) {
-        if let Some(led) = self.led.get_mut(&number) {
-            led.reading.readable();
+        if let Some(partition) = self.partitions.get_mut(&number) {
+            partition.reading.readable();
             self.touched.insert(number);
         }
     }
 
     pub(super) fn prefetched(&mut self, number: u64) {
-        self.led.entry(number).and_modify(|led| led.reading.prefetched());
+        self.partitions.entry(number).and_modify(|partition| partition.reading.prefetched());
         self.touched.insert(number);
     }
 
     /// Serves the fetches that wait for a share partition, for as long as it has records.
     pub(super) fn serve_waiting(&mut self, number: u64, cx: &mut Context<'_>) {
         let mut next = 0;
-        while let Some(led) = self.led.get(&number).filter(|led| led.wanted(cx).is_some())
-            && let Some(request) = led.fetches.range(next..).next().copied()
+        while let Some(partition) =
+            self.partitions.get(&number).filter(|partition| partition.wanted(cx).is_some())
+            && let Some(request) = partition.fetches.range(next..).next().copied()
         {
             next = request + 1;
             self.serve(request, cx);
@@ -65,16 +66,16 @@ impl Queues {
             is_done |= self.acquire(&open, limits, pending, cx);
         }
         for at in open {
-            let Some(led) = self.led.get_mut(&at) else { continue };
-            led.used_at = cx.now.mono;
+            let Some(partition) = self.partitions.get_mut(&at) else { continue };
+            partition.used_at = cx.now.mono;
             if !is_done {
-                led.fetches.insert(number);
+                partition.fetches.insert(number);
                 pending.waits_at.insert(at);
-            } else if let Some((code, _)) = led.failure {
+            } else if let Some((code, _)) = partition.failure {
                 pending
                     .response
                     .partitions
-                    .entry((led.key.topic, led.key.partition))
+                    .entry((partition.key.topic, partition.key.partition))
                     .or_default()
                     .fetch_error = Some(code);
             }
@@ -88,12 +89,17 @@ impl Queues {
     /// True if the share partitions have about this many bytes to deliver.
     fn has_bytes(&self, open: &[u64], bytes_min: u64, cx: &Context<'_>) -> bool {
         let bytes_of = |number: &u64| {
-            let led = self.led.get(number)?;
-            let request = read_request(*number, led.epoch, led.queue.as_ref()?.config().reads_committed);
-            let from = EndOffset(led.wanted(cx)?);
-            let _since = led.replica.watch(waiter(*number), 0);
-            Some(match led.replica.read(&ReadRequest { from, bytes_max: bytes_min, ..request }) {
-                Ok(read) if read.waits && from >= led.replica.local_extent().0 && !read.needs_download => 0,
+            let partition = self.partitions.get(number)?;
+            let request =
+                read_request(*number, partition.epoch, partition.queue.as_ref()?.config().reads_committed);
+            let from = EndOffset(partition.wanted(cx)?);
+            let _since = partition.replica.watch(waiter(*number), 0);
+            Some(match partition.replica.read(&ReadRequest { from, bytes_max: bytes_min, ..request }) {
+                Ok(read)
+                    if read.waits && from >= partition.replica.local_extent().0 && !read.needs_download =>
+                {
+                    0
+                }
                 Ok(read) => read
                     .slice
                     .filter(|slice| slice.end == SliceEnd::CaughtUp)
@@ -115,26 +121,33 @@ impl Queues {
         let (mut records, mut bytes, mut has_news) =
             (limits.records_max, limits.bytes_max.clamp(1, STEP_BYTES), false);
         for number in open {
-            let Some(led) =
-                self.led.get_mut(number).filter(|led| records > 0 && bytes > 0 && led.wanted(cx).is_some())
+            let Some(partition) = self
+                .partitions
+                .get_mut(number)
+                .filter(|partition| records > 0 && bytes > 0 && partition.wanted(cx).is_some())
             else {
                 continue;
             };
-            let before = led.progress();
+            let before = partition.progress();
             let mut acquisition = Acquisition::new(pending.session.1.clone(), records, limits.is_exact);
-            let (batches, error) = led.acquire(*number, &mut acquisition, bytes, cx);
-            if led.progress() != before {
+            let (batches, error) = partition.acquire(*number, &mut acquisition, bytes, cx);
+            if partition.progress() != before {
                 self.touched.insert(*number);
             }
             if batches.is_empty() && error.is_none() {
                 continue;
             }
-            let outcome = pending.response.partitions.entry((led.key.topic, led.key.partition)).or_default();
+            let outcome = pending
+                .response
+                .partitions
+                .entry((partition.key.topic, partition.key.partition))
+                .or_default();
             // Clients ignore the records of a partition with an error, which the next fetch meets again.
             let fetch_error = error.filter(|_| batches.is_empty());
-            let sent = join(&batches, &acquisition.acquired, led.replica.config().max_decompressed_bytes);
+            let sent =
+                join(&batches, &acquisition.acquired, partition.replica.config().max_decompressed_bytes);
             cx.shared.counters.bytes_out.fetch_add(sent.len() as u64, Ordering::Relaxed);
-            led.replica.meter.note_read(sent.len() as u64, true, cx.now.mono);
+            partition.replica.meter.note_read(sent.len() as u64, true, cx.now.mono);
             (records, bytes, has_news) = (acquisition.left(), bytes.saturating_sub(sent.len() as u64), true);
             *outcome =
                 PartitionOutcome { fetch_error, records: sent, acquired: acquisition.acquired, ..*outcome };
@@ -143,7 +156,7 @@ impl Queues {
     }
 }
 
-impl Led {
+impl HostedSharePartition {
     /// The offset from which records may be acquired now.
     fn wanted(&self, cx: &Context<'_>) -> Option<i64> {
         self.queue.as_ref()?.wanted().filter(|from| self.reading.may_read(*from, cx.now.mono))

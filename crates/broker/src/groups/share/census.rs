@@ -1,7 +1,7 @@
 //! Finds the share partitions that have lost records, are held up, or have work without a worker.
 
 use super::Queues;
-use super::led::Led;
+use super::partition::HostedSharePartition;
 use crate::node::mail::{Blockage, LOSS_REPORTED_FOR, Loss, QueueCensus, QueueName};
 use crate::node::view::View;
 use base::{Instant, Now, Span};
@@ -45,10 +45,9 @@ impl Queues {
             .0
             .iter()
             .filter_map(|(key, (loss, at))| Some((name(key)?, loss.clone(), now.mono.since(*at))));
-        let blocked = self
-            .led
-            .values()
-            .filter_map(|led| blockage(led, now).and_then(|why| Some((name(&led.key)?, why))));
+        let blocked = self.partitions.values().filter_map(|partition| {
+            blockage(partition, now).and_then(|why| Some((name(&partition.key)?, why)))
+        });
         QueueCensus {
             pending_letters: stored
                 .filter(|(_, it)| it.has_pending_letters())
@@ -66,9 +65,9 @@ impl Queues {
     }
 }
 
-fn blockage(led: &Led, now: Now) -> Option<Blockage> {
-    let queue = led.queue.as_ref()?;
-    if let Some(problem) = &led.letters.problem {
+fn blockage(partition: &HostedSharePartition, now: Now) -> Option<Blockage> {
+    let queue = partition.queue.as_ref()?;
+    if let Some(problem) = &partition.letters.problem {
         return Some(Blockage::DeadLetters(problem.clone()));
     }
     if queue.has_too_many_waiting() {

@@ -5,7 +5,7 @@
 
 use super::calls::Purpose;
 use super::cursor::{Cursor, read_request};
-use super::led::Led;
+use super::partition::HostedSharePartition;
 use super::remote::Call;
 use super::sessions::Part;
 use super::{Context, Queues};
@@ -42,29 +42,31 @@ type Doomed = (i64, i16, Cause);
 
 impl Queues {
     pub(super) fn write_dead_letters(&mut self, number: u64, cx: &mut Context<'_>) {
-        let Some(led) = self.led.get_mut(&number) else { return };
-        let is_free =
-            led.letters.writing.is_empty() && led.letters.retries_at.is_none_or(|at| at <= cx.now.mono);
-        let Some(queue) = led.queue.as_ref().filter(|_| is_free) else { return };
+        let Some(partition) = self.partitions.get_mut(&number) else { return };
+        let is_free = partition.letters.writing.is_empty()
+            && partition.letters.retries_at.is_none_or(|at| at <= cx.now.mono);
+        let Some(queue) = partition.queue.as_ref().filter(|_| is_free) else { return };
         let doomed: Vec<Doomed> = queue.archiving().take(LETTERS_MAX).collect();
         let Some(config) = queue.config().dead_letters.clone().filter(|_| !doomed.is_empty()) else {
-            led.letters.problem = None;
+            partition.letters.problem = None;
             return;
         };
-        match destination(&config, led, cx) {
-            Ok(None) => led.letters.retries_at = Some(cx.now.mono + CREATION_PAUSE),
+        match destination(&config, partition, cx) {
+            Ok(None) => partition.letters.retries_at = Some(cx.now.mono + CREATION_PAUSE),
             Ok(Some((part, bytes_max))) => {
-                match led.letters_for(number, &doomed, (config.copies_record, bytes_max), cx) {
+                match partition.letters_for(number, &doomed, (config.copies_record, bytes_max), cx) {
                     Ok(batch) if batch.count() == 0 => {}
                     Ok(batch) => self.calls.add(
                         Call::Append(part, batch.finish().into()),
                         Purpose::DeadLetters(number),
                         cx.now.mono,
                     ),
-                    Err(code) => led.postpone_letters(format!("the records cannot be read: {code}"), cx),
+                    Err(code) => {
+                        partition.postpone_letters(format!("the records cannot be read: {code}"), cx)
+                    }
                 }
             }
-            Err(problem) => led.postpone_letters(problem, cx),
+            Err(problem) => partition.postpone_letters(problem, cx),
         }
     }
 
@@ -74,18 +76,18 @@ impl Queues {
         outcome: Result<(), ErrorCode>,
         cx: &mut Context<'_>,
     ) {
-        let Some(led) = self.led.get_mut(&number) else { return };
-        let written = core::mem::take(&mut led.letters.writing);
-        match (outcome, &mut led.queue) {
+        let Some(partition) = self.partitions.get_mut(&number) else { return };
+        let written = core::mem::take(&mut partition.letters.writing);
+        match (outcome, &mut partition.queue) {
             (Ok(()), Some(queue)) => {
-                led.letters.problem = None;
+                partition.letters.problem = None;
                 for offset in written {
                     queue.archived(offset);
-                    self.dead_letters.add(&led.key, &(offset..offset + 1), cx.now.mono);
+                    self.dead_letters.add(&partition.key, &(offset..offset + 1), cx.now.mono);
                 }
             }
             (Ok(()), None) => {}
-            (Err(code), _) => led.postpone_letters(format!("the dead-letter topic returns {code}"), cx),
+            (Err(code), _) => partition.postpone_letters(format!("the dead-letter topic returns {code}"), cx),
         }
         self.touched.insert(number);
     }
@@ -94,13 +96,13 @@ impl Queues {
 /// The partition for the letters, and its largest batch; `None` while its topic is being created.
 fn destination(
     config: &DeadLetterConfig,
-    led: &Led,
+    partition: &HostedSharePartition,
     cx: &mut Context<'_>,
 ) -> Result<Option<(Part, usize)>, String> {
-    let (view, source, from) = (cx.view, led.key.topic, led.key.partition);
+    let (view, source, from) = (cx.view, partition.key.topic, partition.key.partition);
     let name = &match &config.named_topic {
         Some(named) => check_named(named, cx).map(|()| named.name.clone())?,
-        None => cluster::dead_letters::topic_of(&led.replica.name),
+        None => cluster::dead_letters::topic_of(&partition.replica.name),
     };
     let Some(topic) = view.image.topic(name) else {
         if config.named_topic.as_ref().is_some_and(|named| !named.is_created) {
@@ -148,7 +150,7 @@ fn check_named(
     Ok(())
 }
 
-impl Led {
+impl HostedSharePartition {
     fn postpone_letters(&mut self, problem: String, cx: &mut Context<'_>) {
         if self.letters.problem.as_ref() != Some(&problem) {
             cx.fx.log(Level::Warn, format!("{}: dead letters wait, because {problem}", self.name()));

@@ -1,6 +1,6 @@
 //! What the share partitions of a group wait for, for operators.
 
-use super::led::Led;
+use super::partition::HostedSharePartition;
 use super::{Context, Queues};
 use base::Instant;
 use coordinator::group::GroupId;
@@ -10,12 +10,13 @@ use wire::describe_share_partitions::SharePartition as Described;
 impl Queues {
     /// The share partitions of a group that are loaded.
     pub(crate) fn describe(&self, group: &GroupId, cx: &Context<'_>) -> Vec<Described> {
-        let all = self.led_of(group).filter_map(|number| self.led.get(&number));
-        all.filter_map(|led| Some(describe(led, led.queue.as_ref()?, cx.now.mono))).collect()
+        let all = self.partition_numbers(group).filter_map(|number| self.partitions.get(&number));
+        all.filter_map(|partition| Some(describe(partition, partition.queue.as_ref()?, cx.now.mono)))
+            .collect()
     }
 }
 
-fn describe(led: &Led, queue: &SharePartition, now: Instant) -> Described {
+fn describe(partition: &HostedSharePartition, queue: &SharePartition, now: Instant) -> Described {
     let oldest = queue.oldest();
     let (state, member, until) = match oldest.map(|run| &run.state) {
         Some(RecordState::Available) => ("available", None, None),
@@ -28,8 +29,8 @@ fn describe(led: &Led, queue: &SharePartition, now: Instant) -> Described {
     };
     let number = |count: u64| i64::try_from(count).unwrap_or(i64::MAX);
     Described {
-        topic_name: (&*led.replica.name).into(),
-        partition_index: led.key.partition.0,
+        topic_name: (&*partition.replica.name).into(),
+        partition_index: partition.key.partition.0,
         locked: number(queue.locked()),
         waiting: number(queue.waiting()),
         is_full: queue.is_full(),
@@ -38,7 +39,7 @@ fn describe(led: &Led, queue: &SharePartition, now: Instant) -> Described {
         oldest_delivery_count: oldest.map_or(0, |run| run.count),
         oldest_member_id: member.map(|id| id.as_str().into()),
         oldest_remaining_ms: until.map_or(-1, |until| number(until.since(now).as_millis())),
-        problem: led.letters.problem.as_deref().map(Into::into),
+        problem: partition.letters.problem.as_deref().map(Into::into),
         ..Described::default()
     }
 }

@@ -1,7 +1,8 @@
 //! Share groups on this node, apart from their members (`docs/internals/design/coordinators.md`).
 //!
 //! - [`requests`]: ShareFetch and ShareAcknowledge, in their [`sessions`].
-//! - [`led`]: the share partitions of the partitions that this node leads, which [`acquiring`] and [`dead_letters`] read.
+//! - [`partition`]: the share partitions of the partitions that this node leads, which [`acquiring`] and
+//!   [`dead_letters`] read.
 //! - [`definition`]: the share coordinators, which store the state of share partitions.
 //! - [`work`]: what group coordinators need from share coordinators.
 //! - [`calls`]: takes all of that to the right node.
@@ -13,7 +14,7 @@ mod cursor;
 mod dead_letters;
 mod definition;
 mod describe;
-mod led;
+mod partition;
 mod remote;
 mod requests;
 mod sessions;
@@ -63,7 +64,7 @@ pub(crate) struct Queues {
     /// When fetches stop waiting for records.
     fetch_deadlines: BTreeSet<(Instant, u64)>,
     /// Share partitions, by number. One that is loaded again has another number.
-    led: BTreeMap<u64, led::Led>,
+    partitions: BTreeMap<u64, partition::HostedSharePartition>,
     numbers: BTreeMap<ShareKey, u64>,
     alarms: BTreeSet<(Instant, u64)>,
     /// Share partitions that may have something to do.
@@ -93,7 +94,7 @@ impl Queues {
             sessions: sessions::Sessions::default(),
             requests: BTreeMap::new(),
             fetch_deadlines: BTreeSet::new(),
-            led: BTreeMap::new(),
+            partitions: BTreeMap::new(),
             numbers: BTreeMap::new(),
             alarms: BTreeSet::new(),
             touched: BTreeSet::new(),

@@ -210,14 +210,15 @@ impl Queues {
             self.fetch_deadlines.remove(&(until, number));
         }
         for at in core::mem::take(&mut pending.waits_at) {
-            if let Some(led) = self.led.get_mut(&at) {
-                led.fetches.remove(&number);
+            if let Some(partition) = self.partitions.get_mut(&at) {
+                partition.fetches.remove(&number);
             }
         }
     }
 
     fn lock_duration(&self, group: &GroupId, view: &View) -> Span {
-        let known = self.led_of(group).find_map(|number| self.led.get(&number)?.queue.as_ref());
+        let known =
+            self.partition_numbers(group).find_map(|number| self.partitions.get(&number)?.queue.as_ref());
         known.map_or_else(
             || view.delivery_config(group.as_str()).lock_duration,
             |it| it.config().lock_duration,
@@ -233,8 +234,8 @@ impl Queues {
     /// Releases the member's records, and ends its fetches.
     fn close_session(&mut self, session: &SessionKey, backoff_from: Option<Instant>, cx: &mut Context<'_>) {
         self.sessions.close(session);
-        for number in self.led_of(&session.0).collect::<Vec<_>>() {
-            let queue = self.led.get_mut(&number).and_then(|led| led.queue.as_mut());
+        for number in self.partition_numbers(&session.0).collect::<Vec<_>>() {
+            let queue = self.partitions.get_mut(&number).and_then(|partition| partition.queue.as_mut());
             if let Some(queue) = queue.filter(|queue| queue.locked() > 0) {
                 queue.release_all(&session.1, backoff_from);
                 self.touched.insert(number);

@@ -64,7 +64,7 @@ impl Target<'_> {
             self.register.live(oid).is_some_and(|(_, snapshot_lsn)| self.ledger.admits(id, snapshot_lsn));
         if is_admitted && let Some(route) = self.route(&change)? {
             let is_skipped = |skips: &[String]| !skips.is_empty() && skips.contains(&skip_id(&change));
-            if is_skipped(&self.database.cx.books.borrow().head.skips) {
+            if is_skipped(&self.database.cx.state.borrow().head.skips) {
                 self.doubt(&route.name, "an operator has skipped a change for the target");
             } else if change.new_bytes() > ROW_BYTES_MAX {
                 let cause = format!("a change of {} has more than {} MiB", route.name, ROW_BYTES_MAX >> 20);

@@ -120,7 +120,7 @@ impl<'a> Stored<'a> {
         let mut entries: Vec<Entry> =
             database.json(&format!("SELECT entry FROM _ottla.tables WHERE replication = {id}"))?;
         let progress = progress.filter(|own| own.generation == cx.generation);
-        if progress.is_none() && cx.books.borrow().head.has_loaded(cx.generation, &allowed.server) {
+        if progress.is_none() && cx.state.borrow().head.has_loaded(cx.generation, &allowed.server) {
             return Err(Halt::elsewhere(&format!("{} lacks the job's position", database.subject)));
         }
         database.run("COMMIT")?;
@@ -284,7 +284,7 @@ impl<'a> Target<'a> {
             literal(&serde_json::json!(progress).to_string())
         ))?;
         (self.is_in_transaction, self.ledger.committed) = (false, position);
-        cx.books.borrow_mut().head.rows_out += std::mem::take(&mut self.buffer.written);
+        cx.state.borrow_mut().head.rows_out += std::mem::take(&mut self.buffer.written);
         Ok(true)
     }
 }

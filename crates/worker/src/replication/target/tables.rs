@@ -382,7 +382,7 @@ impl Target<'_> {
         })?;
         let rows = database.wait(sink.finish())?;
         self.buffer.written += rows;
-        database.cx.books.borrow_mut().head.records_in += rows;
+        database.cx.state.borrow_mut().head.records_in += rows;
         let destination_id = self.actual.get(&shape.name).map(|own| own.oid.to_string()).unwrap_or_default();
         self.register.put(Entry {
             shape: shape.clone(),

@@ -182,7 +182,7 @@ impl Topics<'_> {
                 return Ok(());
             }
             let value = event::event('r', [None, Some(row)], &origin, clock::now_millis());
-            self.cx.books.borrow_mut().head.records_in += u64::from(self.cx.target.is_none());
+            self.cx.state.borrow_mut().head.records_in += u64::from(self.cx.target.is_none());
             self.push(&route, vec![(key.clone(), Some(value))], (0, origin.millis), || {
                 blocked(&route, key.as_deref().unwrap_or(row))
             })?;

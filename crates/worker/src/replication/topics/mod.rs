@@ -71,7 +71,7 @@ struct Route {
 impl<'a> Topics<'a> {
     /// `None` if it has written nothing in this generation and with this prefix.
     pub(super) fn progress(cx: &Context<'_>) -> Option<Progress> {
-        let (prefix, progress) = cx.books.borrow().head.topics.clone()?;
+        let (prefix, progress) = cx.state.borrow().head.topics.clone()?;
         (cx.options.topic_prefix == Some(prefix) && progress.generation == cx.generation).then_some(progress)
     }
 
@@ -88,7 +88,7 @@ impl<'a> Topics<'a> {
                 confirmed,
                 false,
             ),
-            register: Register::new(cx.books.borrow().entries()?, progress.is_some()),
+            register: Register::new(cx.state.borrow().entries()?, progress.is_some()),
             is_loaded: progress.is_some_and(|own| own.is_loaded),
             records: Vec::new(),
             bytes: 0,
@@ -109,11 +109,11 @@ impl<'a> Topics<'a> {
         if !(is_forced || has_changes || (saves_position && position != self.ledger.committed)) {
             return Ok(());
         }
-        let mut books = self.cx.books.borrow_mut();
+        let mut state = self.cx.state.borrow_mut();
         let progress = Progress { generation: self.cx.generation, position, is_loaded: self.is_loaded };
-        books.head.topics = Some((self.prefix.to_owned(), progress));
-        books.head.rows_out += self.records.len() as u64;
-        drop(books);
+        state.head.topics = Some((self.prefix.to_owned(), progress));
+        state.head.rows_out += self.records.len() as u64;
+        drop(state);
         self.cx.commit(std::mem::take(&mut self.records), self.register.take_changes())?;
         (self.ledger.committed, self.bytes) = (position, 0);
         Ok(())
@@ -287,7 +287,7 @@ impl<'a> Topics<'a> {
         commit_lsn: u64,
         change: Blocked,
     ) -> Result<(), Halt> {
-        if self.cx.books.borrow().head.skips.contains(&change.id) {
+        if self.cx.state.borrow().head.skips.contains(&change.id) {
             let doubt = "an operator has skipped a row that is too large for its topic";
             self.register.update(name, |entry| entry.doubt = Some(doubt.to_owned()));
             return Ok(());

@@ -6,12 +6,12 @@ use crate::clock;
 use crate::cluster::Offsets;
 use crate::output::RECORD_BYTES_MAX;
 use crate::replicated::{Description, descriptions, index_of, index_topic};
-use crate::replication::books::BATCH_BYTES;
 use crate::replication::context::Context;
 use crate::replication::halt::Halt;
 use crate::replication::plan::{is_readable_as, is_same_table};
 use crate::replication::register::{Entry, foreign_rows};
 use crate::replication::shape::{Catalog, Name, Shape};
+use crate::replication::state::BATCH_BYTES;
 use crate::stop::Stop;
 use client::{AlterOp, ConfigResource, ErrorCode, NewTopic, Operation, ProducerRecord};
 use postgres::slot::IDLE_EVERY;
@@ -67,10 +67,10 @@ pub(in crate::replication) fn check_permissions(cx: &Context<'_>, prefix: &str) 
 
 /// Says in their index that the topics of a job without a prefix get no more changes.
 pub(super) fn abandon_all(cx: &Context<'_>) -> Result<(), Stop> {
-    if cx.books.borrow().head.topics.is_none() {
+    if cx.state.borrow().head.topics.is_none() {
         return Ok(());
     }
-    let (entries, mut records) = (cx.books.borrow().entries()?, Vec::new());
+    let (entries, mut records) = (cx.state.borrow().entries()?, Vec::new());
     let topics = BTreeSet::from_iter(entries.into_iter().map(|entry| entry.topic));
     for index in BTreeSet::from_iter(topics.iter().filter_map(|topic| index_of(topic))) {
         let own = descriptions(cx.cluster, &index, |topic| topics.contains(topic))?.into_iter();
@@ -79,7 +79,7 @@ pub(super) fn abandon_all(cx: &Context<'_>) -> Result<(), Stop> {
             index_record(&topic, serde_json::json!(Description { caveat, ..old }).to_string())
         }));
     }
-    cx.books.borrow_mut().head.topics = None;
+    cx.state.borrow_mut().head.topics = None;
     cx.commit(records, Vec::new())
 }
 

@@ -45,7 +45,8 @@ impl Head {
     }
 }
 
-pub(super) struct Books<'a> {
+/// The durable state of a replication, in its state topic.
+pub(super) struct ReplicationState<'a> {
     log: Log<'a>,
     /// The next commit stores it.
     pub(super) head: Head,
@@ -55,19 +56,19 @@ fn invalid(error: &serde_json::Error) -> Stop {
     Stop::fail(format!("its state is corrupt, or of a later release: {error}"))
 }
 
-impl<'a> Books<'a> {
+impl<'a> ReplicationState<'a> {
     pub(super) fn open(
         job: &Job<'_>,
         cluster: &'a Cluster,
         reporter: &mut Reporter<'_>,
     ) -> Result<Self, Stop> {
-        let mut books = Self {
+        let mut state = Self {
             log: Log::open(job.task, &job.place, cluster, BATCH_BYTES, reporter)?,
             head: Head::default(),
         };
-        let state = books.state();
-        let stored = state.get(&HEAD.key(&[]))?.map(|json| serde_json::from_slice(&json));
-        if state.get(&state_gap::KEY)? == Some(state_gap::value(&job.task.definition))
+        let store = state.open_store();
+        let stored = store.get(&HEAD.key(&[]))?.map(|json| serde_json::from_slice(&json));
+        if store.get(&state_gap::KEY)? == Some(state_gap::value(&job.task.definition))
             || (stored.is_none() && job.task.has_committed)
         {
             let topic = &job.task.state_topic;
@@ -75,9 +76,9 @@ impl<'a> Books<'a> {
                 "its state topic {topic} has lost records: run its statement with --rebuild"
             )));
         }
-        books.head = stored.transpose().map_err(|error| invalid(&error))?.unwrap_or_default();
-        if let Some(command @ Command { operation: Operation::Skip(id), .. }) = books.command(job.task) {
-            let Head { skips, receipt, .. } = &mut books.head;
+        state.head = stored.transpose().map_err(|error| invalid(&error))?.unwrap_or_default();
+        if let Some(command @ Command { operation: Operation::Skip(id), .. }) = state.command(job.task) {
+            let Head { skips, receipt, .. } = &mut state.head;
             skips.drain(..skips.len().saturating_sub(SKIPS_MAX));
             skips.push(id.clone());
             *receipt = Some(
@@ -86,10 +87,10 @@ impl<'a> Books<'a> {
             );
         }
         // A skip has its receipt only once it is stored.
-        books.commit(Vec::new(), Vec::new(), reporter).map(|()| books)
+        state.commit(Vec::new(), Vec::new(), reporter).map(|()| state)
     }
 
-    fn state(&self) -> State {
+    fn open_store(&self) -> State {
         State::new(Box::new(self.log.store.clone()), None)
     }
 
@@ -101,7 +102,7 @@ impl<'a> Books<'a> {
     }
 
     pub(super) fn entries(&self) -> Result<Vec<Entry>, Stop> {
-        self.state()
+        self.open_store()
             .prefixed(&ENTRIES.key(&[]))
             .map(|entry| serde_json::from_slice(&entry?.1).map_err(|error| invalid(&error)))
             .collect()
@@ -113,12 +114,12 @@ impl<'a> Books<'a> {
         entries: Vec<[String; 2]>,
         reporter: &mut Reporter<'_>,
     ) -> Result<(), Stop> {
-        let mut state = self.state();
+        let mut store = self.open_store();
         for [name, entry] in entries {
-            state.put(ENTRIES.key(&[name.as_bytes()]), entry.into_bytes());
+            store.put(ENTRIES.key(&[name.as_bytes()]), entry.into_bytes());
         }
-        state.put(HEAD.key(&[]), serde_json::json!(self.head).to_string().into_bytes());
-        let mut commit = Commit::new(records, &mut state);
+        store.put(HEAD.key(&[]), serde_json::json!(self.head).to_string().into_bytes());
+        let mut commit = Commit::new(records, &mut store);
         self.log.transact(&mut commit, reporter)?;
         reporter.status.state_bytes = Some(self.log.store.bytes());
         self.log.store(&commit).map_err(|stop| Stop::Retry(sql::Error::from(stop).message))

@@ -27,9 +27,10 @@ const LOG_EVERY: Span = Span::from_secs(1);
 const NODE_WAITING_MAX: u64 = 1_000_000;
 const WAITING_MIN: u64 = 100;
 
-/// A share partition with what this node needs to serve it.
+/// A share partition on the leader of its topic partition: the [`SharePartition`] once it is loaded, the replica that it
+/// reads, and the requests that wait for it.
 #[derive(Debug)]
-pub(super) struct Led {
+pub(super) struct HostedSharePartition {
     pub(super) key: ShareKey,
     pub(super) replica: Arc<Replica>,
     pub(super) epoch: LeaderEpoch,
@@ -55,7 +56,7 @@ pub(super) struct Led {
     logs_at: Instant,
 }
 
-impl Led {
+impl HostedSharePartition {
     pub(super) fn name(&self) -> String {
         format!("Share group {}, {}-{}", self.key.group, self.replica.name, self.key.partition)
     }
@@ -63,7 +64,7 @@ impl Led {
 
 impl Queues {
     /// The numbers of a group's share partitions.
-    pub(super) fn led_of(&self, group: &GroupId) -> impl Iterator<Item = u64> {
+    pub(super) fn partition_numbers(&self, group: &GroupId) -> impl Iterator<Item = u64> {
         let first = ShareKey { group: group.clone(), topic: TopicId::ZERO, partition: PartitionIndex(0) };
         self.numbers.range(first..).take_while(move |(key, _)| key.group == *group).map(|(_, number)| *number)
     }
@@ -81,7 +82,7 @@ impl Queues {
             Purpose::Load(self.last),
             cx.now.mono,
         );
-        let led = Led {
+        let partition = HostedSharePartition {
             key: key.clone(),
             replica: replica.clone(),
             epoch,
@@ -99,7 +100,7 @@ impl Queues {
             unlogged: BTreeMap::new(),
             logs_at: cx.now.mono,
         };
-        self.led.insert(self.last, led);
+        self.partitions.insert(self.last, partition);
         self.numbers.insert(key.clone(), self.last);
         Ok(self.last)
     }
@@ -108,20 +109,20 @@ impl Queues {
     pub(crate) fn wake(&mut self, key: &ShareKey, cx: &Context<'_>) {
         let Ok(number) = self.open(key, cx) else { return };
         self.verify(key);
-        self.led.entry(number).and_modify(|led| led.is_woken = true);
+        self.partitions.entry(number).and_modify(|partition| partition.is_woken = true);
     }
 
     pub(super) fn loaded(&mut self, number: u64, answer: Result<Answer, ErrorCode>, cx: &mut Context<'_>) {
-        let Some(led) = self.led.get_mut(&number) else { return };
-        let config = cx.view.delivery_config(led.key.group.as_str());
+        let Some(partition) = self.partitions.get_mut(&number) else { return };
+        let config = cx.view.delivery_config(partition.key.group.as_str());
         let queue = answer.and_then(|answer| {
             let Answer::State(state) = answer else { return Err(ErrorCode::UnknownServerError) };
-            led.state_epoch = state.state_epoch;
-            restore(config, &state.deliveries, &led.replica, self.rng.fork(number), cx)
+            partition.state_epoch = state.state_epoch;
+            restore(config, &state.deliveries, &partition.replica, self.rng.fork(number), cx)
         });
         match queue {
-            Ok(queue) => led.queue = Some(queue),
-            Err(code) => led.failure = Some((client_error(code), cx.now.mono + RETRY_AFTER)),
+            Ok(queue) => partition.queue = Some(queue),
+            Err(code) => partition.failure = Some((client_error(code), cx.now.mono + RETRY_AFTER)),
         }
         self.touched.insert(number);
     }
@@ -129,7 +130,7 @@ impl Queues {
     /// Makes sure that the stored state is still the one that a share partition was loaded from.
     pub(super) fn verify(&mut self, key: &ShareKey) {
         let Some(number) = self.numbers.get(key) else { return };
-        if let Some(queue) = self.led.get_mut(number).and_then(|led| led.queue.as_mut()) {
+        if let Some(queue) = self.partitions.get_mut(number).and_then(|partition| partition.queue.as_mut()) {
             queue.verify();
             self.touched.insert(*number);
         }
@@ -143,8 +144,8 @@ impl Queues {
         request: u64,
         cx: &Context<'_>,
     ) -> Result<(), ErrorCode> {
-        let Some((number, led)) =
-            self.numbers.get(key).and_then(|number| Some((*number, self.led.get_mut(number)?)))
+        let Some((number, partition)) =
+            self.numbers.get(key).and_then(|number| Some((*number, self.partitions.get_mut(number)?)))
         else {
             let leads = cx.view.led_replica(key.topic, key.partition).is_some();
             return Err(if leads {
@@ -153,16 +154,16 @@ impl Queues {
                 ErrorCode::NotLeaderOrFollower
             });
         };
-        let queue = led.queue.as_mut().ok_or(ErrorCode::InvalidRecordState)?;
+        let queue = partition.queue.as_mut().ok_or(ErrorCode::InvalidRecordState)?;
         self.touched.insert(number);
         queue.acknowledge(member, ranges, cx.now.mono)?;
-        led.confirming.push_back((queue.version(), request));
+        partition.confirming.push_back((queue.version(), request));
         Ok(())
     }
 
     pub(super) fn written(&mut self, number: u64, outcome: Result<(), ErrorCode>, cx: &mut Context<'_>) {
-        let Some(led) = self.led.get_mut(&number) else { return };
-        led.queue.iter_mut().for_each(|queue| queue.end_write(outcome.is_ok()));
+        let Some(partition) = self.partitions.get_mut(&number) else { return };
+        partition.queue.iter_mut().for_each(|queue| queue.end_write(outcome.is_ok()));
         self.touched.insert(number);
         match outcome {
             Ok(()) => {}
@@ -172,13 +173,16 @@ impl Queues {
             Err(code) => {
                 cx.fx.log(
                     Level::Warn,
-                    format!("{}: its state cannot be stored in __share_group_state: {code}", led.name()),
+                    format!(
+                        "{}: its state cannot be stored in __share_group_state: {code}",
+                        partition.name()
+                    ),
                 );
                 if !code.is_retriable() {
                     return self.unload(number, cx);
                 }
-                let part = (led.key.topic, led.key.partition);
-                for (_, request) in core::mem::take(&mut led.confirming) {
+                let part = (partition.key.topic, partition.key.partition);
+                for (_, request) in core::mem::take(&mut partition.confirming) {
                     self.confirmed(request, part, Err(ErrorCode::CoordinatorNotAvailable), cx);
                 }
             }
@@ -189,18 +193,19 @@ impl Queues {
     pub(super) fn follow_partitions(&mut self, cx: &mut Context<'_>) {
         let mut configs = BTreeMap::new();
         let mut lost = Vec::new();
-        for (number, led) in &mut self.led {
-            let current = cx.view.led_replica(led.key.topic, led.key.partition);
-            if !current
-                .is_some_and(|(replica, epoch)| epoch == led.epoch && Arc::ptr_eq(replica, &led.replica))
-            {
+        for (number, partition) in &mut self.partitions {
+            let current = cx.view.led_replica(partition.key.topic, partition.key.partition);
+            if !current.is_some_and(|(replica, epoch)| {
+                epoch == partition.epoch && Arc::ptr_eq(replica, &partition.replica)
+            }) {
                 lost.push(*number);
-            } else if let Some(queue) = &mut led.queue {
-                let resolve = || cx.view.delivery_config(led.key.group.as_str());
-                let config: &DeliveryConfig = configs.entry(led.key.group.clone()).or_insert_with(resolve);
+            } else if let Some(queue) = &mut partition.queue {
+                let resolve = || cx.view.delivery_config(partition.key.group.as_str());
+                let config: &DeliveryConfig =
+                    configs.entry(partition.key.group.clone()).or_insert_with(resolve);
                 if config != queue.config() {
                     queue.configure(config.clone(), cx.now.mono);
-                    led.reading.readable();
+                    partition.reading.readable();
                     self.touched.insert(*number);
                 }
             }
@@ -209,52 +214,52 @@ impl Queues {
     }
 
     fn unload(&mut self, number: u64, cx: &mut Context<'_>) {
-        let Some(mut led) = self.led.remove(&number) else { return };
-        self.numbers.remove(&led.key);
-        if let Some(at) = led.alarm {
+        let Some(mut partition) = self.partitions.remove(&number) else { return };
+        self.numbers.remove(&partition.key);
+        if let Some(at) = partition.alarm {
             self.alarms.remove(&(at, number));
         }
-        self.waiting_records -= led.counted;
-        led.replica.unwatch(super::cursor::waiter(number));
-        led.log_dropped(cx);
-        for (_, request) in led.confirming {
+        self.waiting_records -= partition.counted;
+        partition.replica.unwatch(super::cursor::waiter(number));
+        partition.log_dropped(cx);
+        for (_, request) in partition.confirming {
             self.confirmed(
                 request,
-                (led.key.topic, led.key.partition),
+                (partition.key.topic, partition.key.partition),
                 Err(ErrorCode::NotLeaderOrFollower),
                 cx,
             );
         }
-        led.fetches.into_iter().for_each(|request| self.serve(request, cx));
+        partition.fetches.into_iter().for_each(|request| self.serve(request, cx));
     }
 
     /// Does whatever a share partition has to do.
     pub(super) fn advance(&mut self, number: u64, cx: &mut Context<'_>) {
-        let Some(led) = self.led.get_mut(&number) else { return };
-        let (now, part) = (cx.now.mono, (led.key.topic, led.key.partition));
-        let is_idle = led.fetches.is_empty() && led.used_at + IDLE_MAX <= now;
-        if led.failure.is_some_and(|(_, until)| until <= now)
-            || (is_idle && led.queue.as_ref().is_some_and(SharePartition::is_at_rest))
+        let Some(partition) = self.partitions.get_mut(&number) else { return };
+        let (now, part) = (cx.now.mono, (partition.key.topic, partition.key.partition));
+        let is_idle = partition.fetches.is_empty() && partition.used_at + IDLE_MAX <= now;
+        if partition.failure.is_some_and(|(_, until)| until <= now)
+            || (is_idle && partition.queue.as_ref().is_some_and(SharePartition::is_at_rest))
         {
             return self.unload(number, cx);
         }
-        if let Some(queue) = &mut led.queue {
+        if let Some(queue) = &mut partition.queue {
             if is_idle {
                 // Its group may have been deleted.
-                led.used_at = now;
+                partition.used_at = now;
                 queue.verify();
             }
             queue.tick(now);
-            if queue.is_verified() && core::mem::take(&mut led.is_woken) {
-                queue.trim(led.replica.extent().0.0);
+            if queue.is_verified() && core::mem::take(&mut partition.is_woken) {
+                queue.trim(partition.replica.extent().0.0);
             }
             queue.limit_waiting(if self.waiting_records > NODE_WAITING_MAX {
                 WAITING_MIN
             } else {
                 WAITING_MAX
             });
-            let ready = led.confirming.partition_point(|(version, _)| *version <= queue.committed());
-            let confirmed: Vec<_> = led.confirming.drain(..ready).collect();
+            let ready = partition.confirming.partition_point(|(version, _)| *version <= queue.committed());
+            let confirmed: Vec<_> = partition.confirming.drain(..ready).collect();
             // Fetches that have waited come before those that are only confirmed now.
             self.serve_waiting(number, cx);
             confirmed.into_iter().for_each(|(_, request)| self.confirmed(request, part, Ok(()), cx));
@@ -264,50 +269,58 @@ impl Queues {
     }
 
     fn store_and_count(&mut self, number: u64, cx: &mut Context<'_>) {
-        let Some(led) = self.led.get_mut(&number) else { return };
-        if let Some(queue) = &mut led.queue {
+        let Some(partition) = self.partitions.get_mut(&number) else { return };
+        if let Some(queue) = &mut partition.queue {
             if let Some(changes) = queue.begin_write() {
-                let write =
-                    StateOperation::Write { state_epoch: led.state_epoch, leader_epoch: led.epoch, changes };
-                self.calls.add(Call::State(led.key.clone(), write), Purpose::Write(number), cx.now.mono);
+                let write = StateOperation::Write {
+                    state_epoch: partition.state_epoch,
+                    leader_epoch: partition.epoch,
+                    changes,
+                };
+                self.calls.add(
+                    Call::State(partition.key.clone(), write),
+                    Purpose::Write(number),
+                    cx.now.mono,
+                );
             }
-            self.waiting_records = self.waiting_records - led.counted + queue.waiting();
-            led.counted = queue.waiting();
+            self.waiting_records = self.waiting_records - partition.counted + queue.waiting();
+            partition.counted = queue.waiting();
             let tally = queue.take_tally();
             cx.shared.counters.share.add(&tally);
             for (range, cause) in tally.dropped {
                 if cause == Cause::Deleted && !base::planted!(I19) {
-                    self.losses.add(&led.key, &range, cx.now.mono);
+                    self.losses.add(&partition.key, &range, cx.now.mono);
                 }
-                let (count, all) = led.unlogged.entry(cause).or_insert((0, range.clone()));
+                let (count, all) = partition.unlogged.entry(cause).or_insert((0, range.clone()));
                 (*count, *all) = (
                     *count + range.end.abs_diff(range.start),
                     all.start.min(range.start)..all.end.max(range.end),
                 );
             }
         }
-        if led.logs_at <= cx.now.mono {
-            led.log_dropped(cx);
+        if partition.logs_at <= cx.now.mono {
+            partition.log_dropped(cx);
         }
         let times = [
-            led.queue.as_ref().and_then(SharePartition::wake_at),
-            led.queue.as_ref().map(|_| {
-                led.used_at.max(led.fetches.first().map_or(Instant::ZERO, |_| cx.now.mono)) + IDLE_MAX
+            partition.queue.as_ref().and_then(SharePartition::wake_at),
+            partition.queue.as_ref().map(|_| {
+                partition.used_at.max(partition.fetches.first().map_or(Instant::ZERO, |_| cx.now.mono))
+                    + IDLE_MAX
             }),
-            led.failure.map(|(_, until)| until),
-            (!led.unlogged.is_empty()).then_some(led.logs_at),
-            led.reading.resumes_at.filter(|at| *at > cx.now.mono),
-            led.letters.retries_at.filter(|at| *at > cx.now.mono),
+            partition.failure.map(|(_, until)| until),
+            (!partition.unlogged.is_empty()).then_some(partition.logs_at),
+            partition.reading.resumes_at.filter(|at| *at > cx.now.mono),
+            partition.letters.retries_at.filter(|at| *at > cx.now.mono),
         ];
         let next = times.into_iter().flatten().min();
-        if let Some(at) = core::mem::replace(&mut led.alarm, next) {
+        if let Some(at) = core::mem::replace(&mut partition.alarm, next) {
             self.alarms.remove(&(at, number));
         }
         self.alarms.extend(next.map(|at| (at, number)));
     }
 }
 
-impl Led {
+impl HostedSharePartition {
     fn log_dropped(&mut self, cx: &mut Context<'_>) {
         for (cause, (count, range)) in core::mem::take(&mut self.unlogged) {
             let why = match cause {
