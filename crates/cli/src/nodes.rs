@@ -69,7 +69,7 @@ enum News {
 pub(crate) fn run(common: &Common) -> Result<(), Box<dyn std::error::Error>> {
     let nodes = plan(common)?;
     let mut settings: Overrides = common.settings.iter().cloned().collect();
-    settings.extend(server::dev::cluster_defaults(&common.data_dir, &settings, is_local(common))?);
+    settings.extend(server::settings::dev::cluster_defaults(&common.data_dir, &settings, is_local(common))?);
     for node in &nodes {
         std::fs::create_dir_all(&node.directory)?;
         std::fs::write(&node.file, config(node, &nodes, common, &settings))?;

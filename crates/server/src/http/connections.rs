@@ -1,7 +1,7 @@
 //! The connections of an HTTP listener: TLS, time limits, and how many there may be.
 
-use crate::tls_files::ListenerTls;
-use crate::unauthenticated::Unauthenticated;
+use crate::net::unauthenticated::Unauthenticated;
+use crate::security::tls_files::ListenerTls;
 use broker::loggers::NETWORK;
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full, Limited};
@@ -172,7 +172,7 @@ async fn serve_one(
     };
     let stream = timeout(HANDSHAKE_TIMEOUT, TlsAcceptor::from(tls.server()).accept(socket)).await??;
     let certificates = stream.get_ref().1.peer_certificates();
-    let subject = certificates.and_then(crate::tls_files::client_subject);
+    let subject = certificates.and_then(crate::security::tls_files::client_subject);
     answer_all(stream, HttpClient { is_encrypted: true, subject, ..client }, service).await
 }
 

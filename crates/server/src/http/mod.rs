@@ -1,46 +1,32 @@
 //! The HTTP servers: health checks, Prometheus metrics, the console, SQL and ingest, and the schema registry.
 
-mod census;
-mod client_metrics;
 mod connections;
 mod console;
-mod console_login;
-mod console_logout;
-mod console_ticket;
-mod groups;
-mod health_metrics;
 mod ingest;
-mod job_metrics;
-mod limit_metrics;
 mod login;
 mod metrics;
-pub(crate) mod process;
 mod rebinding;
-mod revocation;
 mod schemas;
-mod scripts;
-mod topic_metrics;
-mod window;
 
 pub(crate) use connections::HttpSocket;
 
 use self::console::ConsoleService;
-use crate::clock::Clock;
-use crate::group_surveys::GroupSurveys;
-use crate::router::Router;
+use crate::process::clock::Clock;
+use crate::runtime::router::Router;
+use crate::security::tls_files::ListenerTls;
+use crate::services::group_surveys::GroupSurveys;
 use crate::sql;
-use crate::tls_files::ListenerTls;
 use broker::{CLUSTER_NAME, Operation, ResourceType, Shared, View};
 use connections::{Answer, HttpClient, Refused, Service, plain, typed};
 use hyper::body::Incoming;
 use hyper::{Method, Request, StatusCode};
 use login::KnownPasswords;
 use metrics::Scrape;
+use metrics::window::Window;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use tokio::task::JoinSet;
-use window::Window;
 
 /// The state of the HTTP servers, which start before the node.
 #[derive(Debug, Default)]
@@ -122,7 +108,7 @@ pub(crate) struct State {
     pub(crate) clock: Clock,
     pub(crate) groups: GroupSurveys,
     pub(crate) window: Arc<Mutex<Window>>,
-    pub(crate) topic_bytes: Arc<Mutex<topic_metrics::TopicBytes>>,
+    pub(crate) topic_bytes: Arc<Mutex<metrics::topics::TopicBytes>>,
     /// The listeners with TLS.
     pub(crate) encrypted: Vec<Arc<ListenerTls>>,
     pub(crate) passwords: Arc<KnownPasswords>,
@@ -239,7 +225,7 @@ impl MainService {
                 },
             )?;
         }
-        let census = census::take(node.view(), &node.shared).await;
+        let census = metrics::census::take(node.view(), &node.shared).await;
         let scrape = Scrape { state: node.clone(), census, groups: node.groups.fresh().await };
         // Writing into a String fails only when an encoder is wrong.
         let page = metrics::page(scrape).map_err(|error| {

@@ -2,7 +2,7 @@
 
 use super::environment::{self, Variables};
 use super::{bitnami, formatted, java, parse_properties, provide, read_text};
-use crate::data_dir::is_from_earlier_release;
+use crate::disk::data_dir::is_from_earlier_release;
 use auth::jaas::JaasFile;
 use cluster::config::{CLUSTER_ID_KEY, KAFKA_ENVIRONMENT_KEY, Overrides, data_dirs, jaas_settings};
 use std::collections::BTreeMap;

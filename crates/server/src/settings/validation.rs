@@ -1,10 +1,13 @@
 //! The one validation of a node's settings, for `ottla config check` and for the start. It changes nothing and opens no socket.
 
 use super::sources::{Merged, Sources};
-use crate::key_file::KeyFile;
-use crate::keytabs::Keytabs;
-use crate::links::ControllerTls;
-use crate::{advertised, data_dir, peer_trust, tls_files};
+use crate::disk::data_dir;
+use crate::net::advertised;
+use crate::net::link_security::ControllerTls;
+use crate::security::key_file::KeyFile;
+use crate::security::keytabs::Keytabs;
+use crate::security::tls_files;
+use crate::services::peer_trust;
 use cluster::config::{HTTP_LISTENER, NodeConfig, Overrides, data_dirs, review};
 use std::collections::BTreeMap;
 
@@ -49,7 +52,7 @@ pub fn validate(sources: &Sources) -> Validation {
         }
         errors.extend(advertised::errors(config));
         errors.extend(unusable_files(config));
-        errors.extend(crate::objects::Objects::open(&config.remote, &review.settings).err());
+        errors.extend(crate::runtime::objects::Objects::open(&config.remote, &review.settings).err());
         errors.extend(data_dir::other_owner(config));
         errors.extend(config.exposure_error().filter(|_| data_dir::is_new(config.log.dir.as_ref())));
         config.peers.own_subjects = peer_trust::own_subjects(config);

@@ -1,8 +1,8 @@
 //! The Unix socket over which one worker reaches the cluster. The gateway sends its requests with its owner's identity, so
 //! that ACLs and quotas apply, and no password is stored.
 
-use crate::clock::entropy;
-use crate::router::Router;
+use crate::process::clock::entropy;
+use crate::runtime::router::Router;
 use base::Span;
 use broker::{Caller, GatewayCall, GatewayMail, Target, View};
 use bytes::BytesMut;

@@ -3,8 +3,8 @@
 use super::job::{Runner, end_transaction};
 use super::release;
 use super::worker::Node;
-use crate::router::End;
-use crate::thread;
+use crate::process::lifecycle::End;
+use crate::process::thread;
 use base::PartitionIndex;
 use broker::View;
 use cluster::config::SqlJob;

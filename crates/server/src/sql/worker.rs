@@ -1,8 +1,8 @@
 //! Starts a worker with the permissions of a client, and serves what all workers need: Kafka requests and schemas.
 
 use super::socket::{Relay, Socket};
-use crate::gateway;
-use crate::router::Router;
+use crate::runtime::gateway;
+use crate::runtime::router::Router;
 use base::Span;
 use broker::{Caller, Shared, View};
 use client::Admin;

@@ -23,7 +23,8 @@ impl StoppedNode {
                 format!("A repair has left a gap in {SCHEMAS_TOPIC}, so schemas may be missing"),
                 "Import them with their ids, from a backup or from their producers",
             );
-            crate::past_losses::record(self.path.clone(), SCHEMAS_TOPIC, finding).map_err(ServerError)?;
+            crate::disk::past_losses::record(self.path.clone(), SCHEMAS_TOPIC, finding)
+                .map_err(ServerError)?;
         }
         let Some(job) = job_of(image, &log.name.to_string()) else {
             return self.nth_mut(at).repair_with(log, filling).map_err(|error| self.failure(error));

@@ -75,6 +75,6 @@ impl StoppedNode {
             format!("A repair could not recover {}", some_of(&names)),
             "Restore their topics from a backup",
         );
-        crate::past_losses::record(self.path.clone(), "forgotten", finding).map_err(ServerError)
+        crate::disk::past_losses::record(self.path.clone(), "forgotten", finding).map_err(ServerError)
     }
 }

@@ -112,7 +112,7 @@ impl StoppedNode {
     }
 
     fn random_id(&self) -> Result<Uuid, ServerError> {
-        crate::clock::entropy().map(Uuid::random).map_err(|error| self.failure(error))
+        crate::process::clock::entropy().map(Uuid::random).map_err(|error| self.failure(error))
     }
 
     fn failure(&self, error: impl Display) -> ServerError {

@@ -88,7 +88,7 @@ impl StoppedNode {
             source,
             discards_newer: how.discards_newer,
             random: self.random_id()?,
-            now: crate::clock::Clock::new().now().wall,
+            now: crate::process::clock::Clock::new().now().wall,
         };
         let image = metadata.image.clone();
         let Some(plan) = metadata.plan_recovery(&logs, recovery).map_err(|error| self.failure(error))? else {

@@ -101,7 +101,7 @@ impl StoppedNode {
         }
         self.report_forgotten(&logs, &metadata.image, how, &mut tell)?;
         let (mut lines, has_lost) = (self.metadata_losses(&metadata), metadata.has_lost_entries);
-        let plan = metadata.plan(&logs, self.random_id()?, crate::clock::Clock::new().now().wall);
+        let plan = metadata.plan(&logs, self.random_id()?, crate::process::clock::Clock::new().now().wall);
         lines.extend(adoptions(&plan));
         lines.push(format!("producer ids continue at {}", plan.next_producer_id));
         tell(Step::Repairs(lines.join("\n")));

@@ -18,7 +18,7 @@ const NAMED: &[(&str, &str, &str)] = &[
     ("sasl.mechanism.controller.protocol", "crates/broker/src/metadata/topology_tests.rs", "nodes_log_in_to_controllers_from_the_start"),
     ("ottla.cluster.id", "crates/broker/src/metadata/topology_tests.rs", "controllers_that_are_all_bootstrap_servers_form_one_cluster"),
     ("ottla.kafka.environment.enable", "crates/server/src/settings/validation.rs", "a_node_of_an_early_release_refuses_settings_whose_meaning_would_change"),
-    ("max.connections.per.ip", "crates/server/src/admission.rs", "bounds_hold_and_are_given_back"),
+    ("max.connections.per.ip", "crates/server/src/net/admission.rs", "bounds_hold_and_are_given_back"),
     ("ottla.audit.topic.enable", "crates/broker/src/schemas/tests.rs", "the_audit_log_goes_to_a_topic_that_clients_cannot_write"),
     ("ottla.console", "crates/cli/tests/console.rs", "a_setting_restricts_the_console"),
     ("ottla.degraded", "crates/broker/src/node_tests/health.rs", "a_degraded_broker_stays_out_of_the_isr_until_it_is_needed_or_has_recovered"),
