@@ -6,57 +6,35 @@
 //! no page is open, only the figures of the last hour are sampled ([`Console::watch`]), in large clusters by a few nodes.
 #![forbid(unsafe_code)]
 
-mod addresses;
-mod assets;
-mod brokers;
-mod changes;
-mod drain;
+mod api;
 mod erased;
-mod events;
-mod facts;
-mod figures;
-mod groups;
-mod history;
-mod kept;
-mod list;
-mod load;
-mod logs;
-mod mirrors;
-mod moves;
+mod http;
 mod node;
-mod overview;
-mod plan;
-mod problem;
-mod query;
-mod records;
-mod responses;
-mod rules;
-mod schemas;
 mod session;
-mod settings;
-mod sql_jobs;
+mod state;
 mod tasks;
 #[cfg(test)]
 mod tests;
-mod topics;
-mod trust;
-mod who_can;
-mod written;
 
-pub use assets::{CONTENT_SECURITY_POLICY, File, file};
 pub use erased::NodeConsole;
-pub use events::Events;
 pub use formats::files::{FileFormat, FileHeader, FileRecord, RecordFile, Remarks};
+pub use http::assets::{CONTENT_SECURITY_POLICY, File, file};
+pub use http::events::Events;
+pub use http::trust::{MARKER, Origin};
 pub use node::Cluster;
-pub use trust::{MARKER, Origin};
 
-use addresses::Place;
+use api::{
+    brokers, drain, groups, logs, mirrors, moves, overview, records, rules, sql_jobs, topics, who_can,
+};
 use base::{Instant, Span};
 use broker::{CLUSTER_NAME, Caller, Operation, Principal, ResourceType};
-use problem::Problem;
-use query::Query;
+use http::addresses::Place;
+use http::problem::Problem;
+use http::query::Query;
+use http::{addresses, assets, trust};
 use serde_json::{Value, json};
 use session::{Session, Shared};
+use state::{changes, history, responses};
 use std::sync::Arc;
 
 /// Where the data is.

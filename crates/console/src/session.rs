@@ -1,18 +1,18 @@
 //! A request's user, and what all handlers need: Kafka requests, rights, and the answers that pages share.
 
-use crate::changes::Changes;
-use crate::facts::{Facts, TopicFacts};
-use crate::figures::LatestFigures;
-use crate::history::History;
-use crate::kept::Kept;
-use crate::mirrors::Mirrors;
+use crate::api::mirrors::Mirrors;
+use crate::api::overview::Since;
+use crate::http::problem::Problem;
 use crate::node::Cluster;
-use crate::overview::Since;
-use crate::problem::Problem;
-use crate::responses::Responses;
-use crate::schemas;
+use crate::state::changes::Changes;
+use crate::state::facts::{Facts, TopicFacts};
+use crate::state::figures::LatestFigures;
+use crate::state::history::History;
+use crate::state::kept::Kept;
+use crate::state::responses::Responses;
+use crate::state::schemas;
+use crate::state::written::WrittenAt;
 use crate::tasks;
-use crate::written::WrittenAt;
 use base::{BrokerId, Instant, Span};
 use broker::{Caller, GatewayError, Operation, ResourceType, Target};
 use client::{Admin, Transport as _};

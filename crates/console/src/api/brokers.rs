@@ -1,9 +1,9 @@
 //! Brokers: what each carries, and which may be stopped.
 
-use crate::facts::Facts;
+use crate::http::problem::Problem;
 use crate::node::Cluster;
-use crate::problem::Problem;
 use crate::session::Session;
+use crate::state::facts::Facts;
 use admin::reassignment::is_cordoned;
 use base::BrokerId;
 use broker::Target;

@@ -4,10 +4,10 @@
 //! So every node shows it and can end it. The node that has begun it plans a few moves at a time; if that node stops, the rest
 //! stays where it is until someone drains the broker again.
 
-use crate::moves::bytes;
+use super::moves::bytes;
+use super::plan::{self, Body, Empty};
+use crate::http::problem::Problem;
 use crate::node::Cluster;
-use crate::plan::{self, Body, Empty};
-use crate::problem::Problem;
 use crate::session::Session;
 use admin::reassignment::{self, Layout, Plan, is_cordoned};
 use base::BrokerId;

@@ -1,7 +1,7 @@
 //! Lists: filtered, sorted and divided into pages here, because a browser should not load 10,000 rows for 40.
 
-use crate::problem::Problem;
-use crate::query::Query;
+use crate::http::problem::Problem;
+use crate::http::query::Query;
 use crate::session::Missing;
 use serde_json::{Map, Value, json};
 use std::cmp::Ordering;

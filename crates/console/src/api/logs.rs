@@ -1,8 +1,8 @@
 //! The latest lines of all brokers' logs, merged by time.
 
+use crate::http::problem::Problem;
+use crate::http::query::Query;
 use crate::node::Cluster;
-use crate::problem::Problem;
-use crate::query::Query;
 use crate::session::{Missing, Session};
 use crate::tasks;
 use base::BrokerId;

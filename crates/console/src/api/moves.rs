@@ -3,11 +3,11 @@
 //! All partitions of a plan begin at once, as with Kafka's own tool. So nothing but the metadata says what is under way, and
 //! every node shows it and can end it. Only a throttle is removed by the node that has set it.
 
-use crate::load::Load;
+use super::plan::{self, Body};
+use crate::http::problem::Problem;
 use crate::node::Cluster;
-use crate::plan::{self, Body};
-use crate::problem::Problem;
 use crate::session::{Missing, Session};
+use crate::state::load::Load;
 use admin::reassignment::{self, Layout, Move, Options, Plan};
 use admin::throttle::Throttle;
 use base::{BrokerId, Span};

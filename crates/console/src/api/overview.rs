@@ -1,14 +1,14 @@
 //! Is the cluster healthy, and if not, why? And the picture of all partitions.
 
-use crate::changes::{isr_bits, leader_place};
-use crate::figures::Figures;
-use crate::groups::GroupRow;
-use crate::list::Row as _;
-use crate::load::Rate;
+use super::groups::GroupRow;
+use super::list::Row as _;
+use crate::http::problem::Problem;
+use crate::http::query::Query;
 use crate::node::Cluster;
-use crate::problem::Problem;
-use crate::query::Query;
 use crate::session::Session;
+use crate::state::changes::{isr_bits, leader_place};
+use crate::state::figures::Figures;
+use crate::state::load::Rate;
 use base::{BrokerId, Instant, Span};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -234,7 +234,7 @@ fn of_groups(rows: &[GroupRow]) -> Vec<Finding> {
                 1 => "1 record is not read".to_owned(),
                 lag => format!("{} records are not read", grouped(usize::try_from(lag).unwrap_or(0))),
             },
-            go: format!("/ui/groups/{}", crate::query::encode(name)),
+            go: format!("/ui/groups/{}", crate::http::query::encode(name)),
             since: None,
         }
     };
@@ -266,7 +266,7 @@ pub(crate) async fn picture<C: Cluster>(session: &Session<C>, query: &Query) -> 
     let load = session.load().await;
     let image = session.cluster.image();
     let topics = session.topics(&image);
-    let controller = crate::brokers::quorum(session).await.map(|quorum| quorum.leader);
+    let controller = crate::api::brokers::quorum(session).await.map(|quorum| quorum.leader);
     let now = session.cluster.now().wall.0;
     let brokers = image.brokers().map(|broker| {
         json!({

@@ -3,7 +3,7 @@
 //! Any broker can carry out a plan, because everything is in it. It gives no rights: the change is made by the user's own
 //! requests.
 
-use crate::problem::Problem;
+use crate::http::problem::Problem;
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use serde::de::DeserializeOwned;

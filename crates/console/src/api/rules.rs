@@ -1,7 +1,7 @@
 //! Transactions, access and quotas: what Kafka's own requests return, in rows.
 
+use crate::http::problem::Problem;
 use crate::node::Cluster;
-use crate::problem::Problem;
 use crate::session::{Missing, Session};
 use broker::Target;
 use cluster::QuotaKey;

@@ -1,7 +1,7 @@
 //! Changes of settings, by `IncrementalAlterConfigs`.
 
+use crate::http::problem::Problem;
 use crate::node::Cluster;
-use crate::problem::Problem;
 use crate::session::Session;
 use broker::Target;
 use cluster::config::ResourceKind;

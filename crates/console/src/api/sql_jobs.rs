@@ -1,8 +1,8 @@
 //! SQL jobs: what they are doing, and pausing, resuming and deleting them.
 
+use crate::http::problem::Problem;
+use crate::http::query::Query;
 use crate::node::Cluster;
-use crate::problem::Problem;
-use crate::query::Query;
 use crate::session::Session;
 use jobs::{Action, AlterSqlJobRequest};
 use serde_json::{Value, json};

@@ -1,9 +1,9 @@
 //! The principals that have a permission, with the ACL that decides for each.
 
+use super::plan;
+use crate::http::problem::Problem;
+use crate::http::query::Query;
 use crate::node::Cluster;
-use crate::plan;
-use crate::problem::Problem;
-use crate::query::Query;
 use crate::session::Session;
 use admin::permissions::{Decided, RoleMember, acl_set, acls_of, who_can};
 use broker::CLUSTER_NAME;

@@ -1,7 +1,7 @@
 //! The addresses of the interface. `openapi.json` describes them for programs.
 
+use super::query::segments;
 use crate::Method;
-use crate::query::segments;
 
 /// What an address returns or does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,6 +1,6 @@
 //! The parts of an address: its path, and the fields after the question mark.
 
-use crate::problem::Problem;
+use super::problem::Problem;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use std::str::FromStr;
 

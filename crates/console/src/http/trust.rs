@@ -1,6 +1,6 @@
 //! Protects the console from the pages of other sites, which a user's browser may have open.
 
-use crate::problem::Problem;
+use super::problem::Problem;
 use std::net::IpAddr;
 
 /// The header that every change has. Forms of other sites cannot send it.

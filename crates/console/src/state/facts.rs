@@ -1,7 +1,7 @@
 //! What pages show of the settings of topics and of their replicas. It is computed once for each change of the metadata.
 
-use crate::brokers::Share;
-use crate::overview::Layout;
+use crate::api::brokers::Share;
+use crate::api::overview::Layout;
 use base::{BrokerId, TopicId};
 use cluster::config::{ResourceKind, TopicConfig};
 use cluster::partition::MinIsr;

@@ -4,8 +4,8 @@
 //! The larger the cluster is, the longer the same figures are used. So neither more partitions nor more open pages take more of
 //! the brokers' time.
 
-use crate::groups::Groups;
-use crate::load::Load;
+use super::groups::Groups;
+use super::load::Load;
 use crate::node::Cluster;
 use crate::session::{Missing, Session, User};
 use base::{Instant, Span};

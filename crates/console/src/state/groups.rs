@@ -1,10 +1,10 @@
 //! All groups with their committed offsets, and the part of them that a user may see.
 
+use super::load::Load;
 use super::trend::{self, Trend};
-use super::{GroupRow, by_their_topics, lags, written};
-use crate::load::Load;
+use crate::api::groups::{GroupRow, by_their_topics, lags, written};
+use crate::http::problem::Problem;
 use crate::node::Cluster;
-use crate::problem::Problem;
 use crate::session::{Missing, Session};
 use admin::lag::{self, Position};
 use base::{BrokerId, Instant, Now, TopicId};
@@ -84,14 +84,14 @@ pub(crate) struct Committed {
 
 impl Committed {
     /// The records after it. `topic` is the id of its topic.
-    pub(super) fn lag(&self, topic: TopicId, load: &Load) -> Option<i64> {
+    pub(crate) fn lag(&self, topic: TopicId, load: &Load) -> Option<i64> {
         let at_end = || (self.end(topic, load)? == self.offset).then_some(self.offset..self.offset);
         Position { offset: self.offset, unfinished: self.unfinished, log: self.log.clone().or_else(at_end)? }
             .lag()
     }
 
     /// The log end offset of its partition.
-    pub(super) fn end(&self, topic: TopicId, load: &Load) -> Option<i64> {
+    pub(crate) fn end(&self, topic: TopicId, load: &Load) -> Option<i64> {
         self.log
             .as_ref()
             .map(|log| log.end)
@@ -99,7 +99,7 @@ impl Committed {
     }
 
     /// When it was seen to move last.
-    pub(super) fn moved_at(&self, now: Now) -> Option<i64> {
+    pub(crate) fn moved_at(&self, now: Now) -> Option<i64> {
         self.has_moved.then(|| now.wall.0 - now.mono.since(self.same_since).as_millis().cast_signed())
     }
 }
@@ -119,7 +119,7 @@ impl Group {
     }
 
     /// The group as if it read only some topics. Its speed in them is not known.
-    pub(super) fn only_in(&self, is_wanted: impl Fn(&str) -> bool, (image, load): (&Image, &Load)) -> Self {
+    pub(crate) fn only_in(&self, is_wanted: impl Fn(&str) -> bool, (image, load): (&Image, &Load)) -> Self {
         let mut group = self.clone();
         group.offsets.retain(|at| is_wanted(&at.topic));
         group.set_lag(None, (image, load));
@@ -142,7 +142,7 @@ impl Group {
         by_their_topics(&self.offsets).map(|(name, _)| &**name)
     }
 
-    pub(super) fn committed(&self) -> i64 {
+    pub(crate) fn committed(&self) -> i64 {
         self.offsets.iter().map(|at| at.offset).sum()
     }
 }
@@ -283,7 +283,7 @@ impl<C: Cluster> Session<C> {
     }
 
     /// The offsets of one group, as they are now.
-    pub(super) async fn latest_offsets(&self, group: &str, image: &Image) -> Result<Vec<Committed>, Problem> {
+    pub(crate) async fn latest_offsets(&self, group: &str, image: &Image) -> Result<Vec<Committed>, Problem> {
         let asked = OffsetFetchRequestGroup { group_id: group.into(), topics: None, ..Default::default() };
         let request = OffsetFetchRequest { groups: vec![asked], ..Default::default() };
         let response = self.read(Target::Group(group.to_owned()), request).await?;
@@ -293,7 +293,7 @@ impl<C: Cluster> Session<C> {
     }
 
     /// How many members the groups of a page have.
-    pub(super) async fn member_counts(
+    pub(crate) async fn member_counts(
         &self,
         rows: &[GroupRow],
         missing: &mut Missing,

@@ -5,14 +5,15 @@
 //! are the intervals, and the less this costs. If all nodes did so, the requests would grow with the square of their number.
 //! Therefore only a few always do, and the others do while their console is used.
 
-use crate::figures::Figures;
-use crate::groups::{self, Groups};
-use crate::load::{Load, number};
+use super::figures::Figures;
+use super::groups::Groups;
+use super::load::{Load, number};
+use super::written::Position;
+use crate::api::groups;
+use crate::http::problem::Problem;
+use crate::http::query::Query;
 use crate::node::Cluster;
-use crate::problem::Problem;
-use crate::query::Query;
 use crate::session::Session;
-use crate::written::Position;
 use base::{BrokerId, Instant, Span, TopicId};
 use broker::{CLUSTER_NAME, Operation, ResourceType};
 use cluster::Image;
@@ -96,7 +97,7 @@ impl Track {
     /// Adds a sample, and returns the bytes that were written to each partition.
     fn add(
         &mut self,
-        sizes: &[crate::load::PartitionSize],
+        sizes: &[crate::state::load::PartitionSize],
         grown: &[Option<i64>],
         seconds: f64,
         kept: usize,
@@ -372,7 +373,7 @@ fn merge<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::load::PartitionSize;
+    use crate::state::load::PartitionSize;
 
     fn sizes(ends: &[i64]) -> Vec<PartitionSize> {
         ends.iter().map(|end| PartitionSize { end: Some(*end), bytes: None }).collect()

@@ -1,8 +1,8 @@
 //! Schemas that records name: clients write the id of one before the data, or its hash into a header. The schema registry
 //! is asked as the user, and its responses are kept for a moment.
 
+use crate::http::query::encode;
 use crate::node::Cluster;
-use crate::query::encode;
 use crate::session::{Session, User};
 use crate::tasks;
 use base::{Instant, Span};

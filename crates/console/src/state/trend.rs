@@ -1,7 +1,7 @@
 //! Whether a group keeps up, by two looks at its offsets.
 
-use super::sample::{Committed, Group};
-use crate::load::{number, seconds};
+use super::groups::{Committed, Group};
+use super::load::{number, seconds};
 use base::{Instant, Now, Span};
 
 /// An offset that is the same for this long, while there are records, stands still.
@@ -34,7 +34,7 @@ pub(crate) enum Trend {
 }
 
 impl Trend {
-    pub(super) const fn name(self) -> Option<&'static str> {
+    pub(crate) const fn name(self) -> Option<&'static str> {
         match self {
             Self::KeepsUp => Some("keeps_up"),
             Self::Steady => Some("steady"),
@@ -46,17 +46,17 @@ impl Trend {
         }
     }
 
-    pub(super) const fn stands_in(self) -> usize {
+    pub(crate) const fn stands_in(self) -> usize {
         if let Self::Stands(partitions) = self { partitions } else { 0 }
     }
 
-    pub(super) const fn done_in(self) -> Option<f64> {
+    pub(crate) const fn done_in(self) -> Option<f64> {
         if let Self::CatchesUp(seconds) = self { Some(seconds) } else { None }
     }
 }
 
 /// Notes what has changed since an earlier look.
-pub(super) fn compare(group: &mut Group, earlier: Option<&Group>, now: Now) {
+pub(crate) fn compare(group: &mut Group, earlier: Option<&Group>, now: Now) {
     let find = |at: &Committed| {
         let offsets = &earlier?.offsets;
         let found =
@@ -85,7 +85,7 @@ fn stands_in(offsets: &[Committed], lags: &[i64], now: Instant) -> usize {
 }
 
 /// The trend of a group to whose partitions so many records are written per second.
-pub(super) fn of(group: &Group, lags: &[i64], written: Option<f64>, now: Instant) -> Trend {
+pub(crate) fn of(group: &Group, lags: &[i64], written: Option<f64>, now: Instant) -> Trend {
     let lag: i64 = lags.iter().sum();
     if group.is_empty() {
         return Trend::NoMembers;

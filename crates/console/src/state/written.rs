@@ -1,6 +1,6 @@
 //! When the record at an offset was written, by the timestamp of its batch. Groups that are behind are behind by this time.
 
-use crate::load::Load;
+use super::load::Load;
 use crate::node::Cluster;
 use crate::session::Session;
 use crate::tasks;

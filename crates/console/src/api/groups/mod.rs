@@ -2,27 +2,25 @@
 
 mod one;
 mod reset;
-mod sample;
-mod trend;
 
 pub(crate) use one::{delete, one};
 pub(crate) use reset::reset;
-pub(crate) use sample::{Committed, Group, Groups};
 
-use crate::facts::Facts;
-use crate::figures::Figures;
-use crate::list::{self, Row};
-use crate::load::{Load, add, number};
+use super::list::{self, Row};
+use crate::http::problem::Problem;
+use crate::http::query::Query;
 use crate::node::Cluster;
-use crate::problem::Problem;
-use crate::query::Query;
 use crate::session::{Missing, Session};
-use crate::written::Position;
+use crate::state::facts::Facts;
+use crate::state::figures::Figures;
+use crate::state::groups::{Committed, Group};
+use crate::state::load::{Load, add, number};
+use crate::state::trend::Trend;
+use crate::state::written::Position;
 use cluster::Image;
 use serde_json::{Value, json};
 use std::collections::HashMap;
 use std::sync::Arc;
-use trend::Trend;
 
 /// How many partitions of a group its lag in time is taken from. Those with the most unread records come first.
 const TIMED_PARTITIONS: usize = 4;
@@ -96,13 +94,13 @@ impl<C: Cluster> Session<C> {
 }
 
 /// Committed offsets by topic. Looking up the topic of each offset would take most of the time of a page.
-fn by_their_topics(offsets: &[Committed]) -> impl Iterator<Item = (&Arc<str>, &[Committed])> {
+pub(crate) fn by_their_topics(offsets: &[Committed]) -> impl Iterator<Item = (&Arc<str>, &[Committed])> {
     let of_topics = offsets.chunk_by(|a, b| Arc::ptr_eq(&a.topic, &b.topic) || a.topic == b.topic);
     of_topics.filter_map(|of_topic| Some((&of_topic.first()?.topic, of_topic)))
 }
 
 /// The unread records at each committed offset.
-fn lags(image: &Image, load: &Load, offsets: &[Committed]) -> Vec<i64> {
+pub(crate) fn lags(image: &Image, load: &Load, offsets: &[Committed]) -> Vec<i64> {
     let mut lags = Vec::with_capacity(offsets.len());
     for (name, offsets) in by_their_topics(offsets) {
         let id = image.topic(name).map(|topic| topic.id);
@@ -112,7 +110,7 @@ fn lags(image: &Image, load: &Load, offsets: &[Committed]) -> Vec<i64> {
 }
 
 /// How many records per second are written to the partitions that a group reads.
-fn written(image: &Image, load: &Load, offsets: &[Committed]) -> Option<f64> {
+pub(crate) fn written(image: &Image, load: &Load, offsets: &[Committed]) -> Option<f64> {
     let mut sum = None;
     for (name, offsets) in by_their_topics(offsets) {
         let Some(topic) = image.topic(name) else { continue };

@@ -1,13 +1,15 @@
 //! One group with its members and partitions.
 
-use super::{Group, GroupRow, expires, lag};
-use crate::figures::Figures;
-use crate::load::{Load, number};
+use super::{GroupRow, expires, lag};
+use crate::api::plan;
+use crate::http::problem::Problem;
+use crate::http::query::Query;
 use crate::node::Cluster;
-use crate::problem::Problem;
-use crate::query::Query;
 use crate::session::{Missing, Session};
-use crate::{plan, written};
+use crate::state::figures::Figures;
+use crate::state::groups::Group;
+use crate::state::load::{Load, number};
+use crate::state::written;
 use admin::queues::{share_partitions, waits_for};
 use base::TopicId;
 use broker::{Operation, ResourceType, Target};
@@ -39,7 +41,7 @@ pub(crate) async fn one<C: Cluster>(session: &Session<C>, name: &str) -> Result<
     let mut missing: Missing = load.missing.clone();
     let row_json = session.group_json(std::slice::from_ref(&group), &load, &mut missing).await;
     let (protocol, members) = members(session, &group, &image).await?;
-    let position = |at: &super::Committed| -> Option<written::Position> {
+    let position = |at: &crate::state::groups::Committed| -> Option<written::Position> {
         let is_behind = lag(&image, &load, at).is_some_and(|lag| lag > 0);
         Some((image.topic(&at.topic).filter(|_| is_behind)?.id, at.partition, at.offset))
     };
@@ -50,7 +52,7 @@ pub(crate) async fn one<C: Cluster>(session: &Session<C>, name: &str) -> Result<
         queues = share_partitions(&session.reader(), name, &Vec::from_iter(group.topics())).await?;
     }
     let (facts, now) = (session.facts(&image), session.cluster.now());
-    let partition = |at: &super::Committed| {
+    let partition = |at: &crate::state::groups::Committed| {
         let lag = lag(&image, &load, at);
         let written = position(at).and_then(|position| times.get(&position));
         let lag_s = match lag {
@@ -100,7 +102,7 @@ async fn queue_configs<C: Cluster>(session: &Session<C>, name: &str) -> Result<O
     if !session.may(Operation::DescribeConfigs, ResourceType::Group, name) {
         return Ok(None);
     }
-    let mut rows = crate::topics::config_rows(session, ResourceKind::Group, name).await?;
+    let mut rows = crate::api::topics::config_rows(session, ResourceKind::Group, name).await?;
     rows.retain(|row| {
         row["name"].as_str().is_some_and(|key| key.contains("share.") || key.starts_with("errors."))
     });

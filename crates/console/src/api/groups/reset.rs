@@ -1,9 +1,9 @@
 //! Sets the committed offsets of a group: first as a plan that lists each partition, then exactly as planned.
 
 use super::one;
+use crate::api::plan::{self, Body};
+use crate::http::problem::Problem;
 use crate::node::Cluster;
-use crate::plan::{self, Body};
-use crate::problem::Problem;
 use crate::session::Session;
 use admin::offset_reset::{Change, Members, Partition, Plan, Position, Scope};
 use base::Timestamp;

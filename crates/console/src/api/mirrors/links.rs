@@ -1,10 +1,10 @@
 //! The links: their list, and how they are created, suspended and deleted.
 
 use super::{copies, seconds};
+use crate::api::plan;
+use crate::http::problem::Problem;
+use crate::http::query::Query;
 use crate::node::Cluster;
-use crate::plan;
-use crate::problem::Problem;
-use crate::query::Query;
 use crate::session::Session;
 use broker::{CLUSTER_NAME, Operation, ResourceType};
 use cluster::Image;

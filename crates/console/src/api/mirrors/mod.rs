@@ -11,12 +11,12 @@ mod tests;
 pub(crate) use links::{create, delete, links, pause};
 pub(crate) use promotion::promote;
 
-use crate::list::{self, Row};
-use crate::load::number;
+use super::list::{self, Row};
+use crate::http::problem::Problem;
+use crate::http::query::Query;
 use crate::node::Cluster;
-use crate::problem::Problem;
-use crate::query::Query;
 use crate::session::{Missing, Session};
+use crate::state::load::number;
 use broker::{CLUSTER_NAME, Operation, ResourceType};
 use cluster::Image;
 use cluster::config::{Mirroring, ResourceKind};

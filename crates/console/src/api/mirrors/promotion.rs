@@ -1,8 +1,8 @@
 //! Makes copies ordinary topics: after their producers have stopped, or because the other cluster has failed.
 
+use crate::api::plan::{self, Body};
+use crate::http::problem::Problem;
 use crate::node::Cluster;
-use crate::plan::{self, Body};
-use crate::problem::Problem;
 use crate::session::Session;
 use admin::promotion::{Mode, Plan, SourceProducers, TargetCluster, left_out};
 use broker::{CLUSTER_NAME, Operation, ResourceType};

@@ -2,8 +2,8 @@
 
 use super::idempotency::Producer;
 use super::produce::request;
+use crate::http::problem::Problem;
 use crate::node::Cluster;
-use crate::problem::Problem;
 use crate::session::Session;
 use crate::tasks;
 use base::{BrokerId, PartitionIndex};

@@ -2,12 +2,12 @@
 //! page is not what was written byte by byte.
 
 use super::decode::{Record, walk};
-use crate::events::{Closed, Events, Sink};
+use crate::http::events::{Closed, Events, Sink};
+use crate::http::problem::Problem;
+use crate::http::query::Query;
 use crate::node::Cluster;
-use crate::problem::Problem;
-use crate::query::Query;
-use crate::schemas::{Content, Part, Schemas};
 use crate::session::Session;
+use crate::state::schemas::{Content, Part, Schemas};
 use broker::{Operation, ResourceType};
 use cluster::Topic;
 use formats::files::{FileFormat, FileRecord, RecordFile};

@@ -2,10 +2,10 @@
 
 use super::decode::{Walked, walk};
 use super::show::{SINGLE_BYTES_MAX, record};
+use crate::http::problem::Problem;
 use crate::node::Cluster;
-use crate::problem::Problem;
-use crate::schemas::Schemas;
 use crate::session::Session;
+use crate::state::schemas::Schemas;
 use admin::lag::fetch_request;
 use base::{BrokerId, PartitionIndex, Span};
 use broker::{Operation, ResourceType, Target};

@@ -3,7 +3,7 @@
 //! `text`, `"two words"`, `key:text`, `header.trace-id=value`, `merchant.city=Praha`, `amount>500`, `amount<5`.
 
 use super::decode::Record;
-use crate::schemas::{Content, PARSED_BYTES_MAX, Part, Schemas};
+use crate::state::schemas::{Content, PARSED_BYTES_MAX, Part, Schemas};
 use serde_json::Value;
 
 /// A filter. Without words, it matches every record.
@@ -166,7 +166,7 @@ fn contains(bytes: Option<&[u8]>, text: &[u8]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::records::decode::walk;
+    use crate::api::records::decode::walk;
     use wire::record::{BatchBuilder, BatchMeta, RecordFields, RecordHeader};
 
     fn matches(filter: &str) -> bool {

@@ -4,10 +4,10 @@
 use super::batches::{Attempt, WrongLines, add, write};
 use super::export::format;
 use super::produce::partition_of;
+use crate::http::problem::Problem;
 use crate::node::Cluster;
-use crate::problem::Problem;
-use crate::schemas::Found;
 use crate::session::Session;
+use crate::state::schemas::Found;
 use base::PartitionIndex;
 use broker::{Operation, ResourceType};
 use formats::files::{FileRecord, RecordFile};

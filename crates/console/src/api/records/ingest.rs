@@ -3,9 +3,9 @@
 use super::batches::{Attempt, Batch, WrongLines, add, write};
 use super::idempotency::{Claim, Digest, IdempotencyKeys, Layout, Producer};
 use super::produce::partition_of;
+use crate::http::problem::Problem;
+use crate::http::query::Query;
 use crate::node::Cluster;
-use crate::problem::Problem;
-use crate::query::Query;
 use crate::session::Session;
 use crate::{IngestRequest, Response};
 use cluster::Topic;

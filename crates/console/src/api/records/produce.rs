@@ -1,7 +1,7 @@
 //! Writes a record.
 
+use crate::http::problem::Problem;
 use crate::node::Cluster;
-use crate::problem::Problem;
 use crate::session::Session;
 use base::PartitionIndex;
 use base64::Engine as _;

@@ -1,7 +1,7 @@
 //! Records as JSON: keys, values and headers as text if they are text, else as hexadecimal digits.
 
 use super::decode::Record;
-use crate::schemas::{Content, Part, Schemas};
+use crate::state::schemas::{Content, Part, Schemas};
 use serde_json::{Value, json};
 
 /// The most that a list has of a value, and the most there is of one record by itself.

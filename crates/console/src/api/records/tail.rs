@@ -4,13 +4,13 @@
 use super::decode::walk;
 use super::filter::Filter;
 use super::show::{LISTED_BYTES_MAX, record};
-use crate::events::{Closed, Events, Sink};
-use crate::load::{LATEST, Offsets};
+use crate::http::events::{Closed, Events, Sink};
+use crate::http::problem::Problem;
+use crate::http::query::Query;
 use crate::node::Cluster;
-use crate::problem::Problem;
-use crate::query::Query;
-use crate::schemas::Schemas;
 use crate::session::{Missing, Session};
+use crate::state::load::{LATEST, Offsets};
+use crate::state::schemas::Schemas;
 use crate::tasks;
 use base::Span;
 use broker::{Operation, ResourceType};

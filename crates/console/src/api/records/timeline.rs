@@ -1,10 +1,10 @@
 //! How many records of a topic were written when, from the oldest one on, by the time indexes of its partitions.
 
-use crate::load::{EARLIEST, LATEST, Offsets};
+use crate::http::problem::Problem;
+use crate::http::query::Query;
 use crate::node::Cluster;
-use crate::problem::Problem;
-use crate::query::Query;
 use crate::session::{Missing, Session};
+use crate::state::load::{EARLIEST, LATEST, Offsets};
 use crate::tasks;
 use cluster::Topic;
 use serde_json::{Value, json};

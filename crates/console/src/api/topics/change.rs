@@ -1,12 +1,12 @@
 //! Creating and deleting topics.
 
-use crate::figures::Figures;
-use crate::load::EARLIEST;
+use crate::api::plan;
+use crate::http::problem::Problem;
+use crate::http::query::Query;
 use crate::node::Cluster;
-use crate::plan;
-use crate::problem::Problem;
-use crate::query::Query;
 use crate::session::{Missing, Session};
+use crate::state::figures::Figures;
+use crate::state::load::EARLIEST;
 use broker::{Operation, ResourceType, Target};
 use cluster::Topic;
 use serde_json::{Value, json};

@@ -1,8 +1,8 @@
 //! The settings of a topic: what they are, where they come from, and changes.
 
+use crate::api::plan;
+use crate::http::problem::Problem;
 use crate::node::Cluster;
-use crate::plan;
-use crate::problem::Problem;
 use crate::session::Session;
 use broker::Target;
 use cluster::config::ResourceKind;

@@ -1,8 +1,8 @@
 //! The producers of a topic: what its partitions remember of them, and transactions that no coordinator will end.
 
+use crate::api::plan::{self, Body, Empty};
+use crate::http::problem::Problem;
 use crate::node::Cluster;
-use crate::plan::{self, Body, Empty};
-use crate::problem::Problem;
 use crate::session::{Missing, Session};
 use admin::transactions::Plan;
 use broker::{CLUSTER_NAME, Caller, Operation, ResourceType};

@@ -10,33 +10,33 @@ pub(super) const CLAIMS_MAX: i64 = 1_000_000;
 
 /// The first half of a SHA-256 hash, so that the size of a claim does not depend on the request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(in crate::records) struct Digest([u64; 2]);
+pub(in crate::api::records) struct Digest([u64; 2]);
 
 /// How the records of a request are written. It is stored as JSON.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(in crate::records) struct Claim {
+pub(in crate::api::records) struct Claim {
     /// The body and the key field of the request.
-    pub(in crate::records) request: Digest,
-    pub(in crate::records) producer: Producer,
-    pub(in crate::records) layout: Layout,
+    pub(in crate::api::records) request: Digest,
+    pub(in crate::api::records) producer: Producer,
+    pub(in crate::api::records) layout: Layout,
     /// Whether all records are acknowledged. The claim is appended again to say so.
-    pub(in crate::records) is_complete: bool,
+    pub(in crate::api::records) is_complete: bool,
 }
 
 /// An idempotent producer. The sequence numbers of a request begin at zero in each partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(in crate::records) struct Producer {
-    pub(in crate::records) id: i64,
-    pub(in crate::records) epoch: i16,
+pub(in crate::api::records) struct Producer {
+    pub(in crate::api::records) id: i64,
+    pub(in crate::api::records) epoch: i16,
 }
 
 /// What divides a request into batches. It must not change between repetitions, although the topic can.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(in crate::records) struct Layout {
-    pub(in crate::records) partitions: usize,
+pub(in crate::api::records) struct Layout {
+    pub(in crate::api::records) partitions: usize,
     /// Selects the partition of records without a key.
-    pub(in crate::records) spread: i64,
-    pub(in crate::records) batch_bytes_max: u32,
+    pub(in crate::api::records) spread: i64,
+    pub(in crate::api::records) batch_bytes_max: u32,
 }
 
 /// The first claim of each key in a range of the log.
@@ -48,7 +48,7 @@ pub(super) struct Claims {
 }
 
 impl Digest {
-    pub(in crate::records) fn of(parts: &[&[u8]]) -> Self {
+    pub(in crate::api::records) fn of(parts: &[&[u8]]) -> Self {
         let mut hash = Sha256::new();
         for part in parts {
             hash.update((part.len() as u64).to_be_bytes());

@@ -1,9 +1,9 @@
 //! Reads and appends to the internal topic of claims. A node reads it only for requests with a key.
 
 use super::claims::{CLAIMS_MAX, Claim, Claims, Digest};
+use crate::api::records::produce::request;
+use crate::http::problem::Problem;
 use crate::node::Cluster;
-use crate::problem::Problem;
-use crate::records::produce::request;
 use crate::session::Session;
 use admin::lag::{extents, fetch_request};
 use base::{BrokerId, Instant, Span, TopicId};

@@ -15,8 +15,8 @@ mod key_log;
 
 pub(super) use claims::{Claim, Digest, Layout, Producer};
 
+use crate::http::problem::Problem;
 use crate::node::Cluster;
-use crate::problem::Problem;
 use crate::session::Session;
 use broker::{Caller, Target};
 use key_log::KeyLog;
