@@ -1,6 +1,6 @@
 //! Settings in environment variables: `OTTLA_…`, and those of Kafka's container images.
 
-use super::{bitnami, java};
+use super::{bitnami, properties};
 use cluster::config::{CLUSTER_ID_KEY, Overrides, broker_key, items};
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -137,7 +137,7 @@ impl Variables {
                 found.insert(
                     key,
                     name,
-                    java::unescape(value).unwrap_or_else(|| value.clone()).trim().to_owned(),
+                    properties::unescape_java(value).unwrap_or_else(|| value.clone()).trim().to_owned(),
                 );
             }
         }

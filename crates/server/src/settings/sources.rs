@@ -1,7 +1,8 @@
 //! Merges the sources of a node's settings.
 
 use super::environment::{self, Variables};
-use super::{bitnami, formatted, java, parse_properties, provide, read_text};
+use super::properties::{self, Dialect};
+use super::{bitnami, formatted, parse_properties, provide, read_text};
 use crate::disk::data_dir::is_from_earlier_release;
 use auth::jaas::JaasFile;
 use cluster::config::{CLUSTER_ID_KEY, KAFKA_ENVIRONMENT_KEY, Overrides, data_dirs, jaas_settings};
@@ -111,7 +112,8 @@ impl Sources {
     fn read_file(&self) -> Result<PropertiesFile, String> {
         let Some(path) = &self.file else { return Ok(PropertiesFile::default()) };
         let text = read_text(path).map_err(|error| error.0)?;
-        let settings = java::parse(&text).map_err(|error| format!("{}: {error}", path.display()))?;
+        let settings = properties::parse(&text, Dialect::Java)
+            .map_err(|error| format!("{}: {error}", path.display()))?;
         let literal = parse_properties(&text).unwrap_or_else(|_| settings.clone());
         // Both readings of PEM text are the same certificate.
         let differs = |(key, value): &(&String, &String)| {
