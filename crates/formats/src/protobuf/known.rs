@@ -3,12 +3,15 @@
 
 use super::layout::{Known, camel};
 use super::wire::Fault;
+use jiff::SignedDuration;
+use jiff::civil::DateTime;
 use serde_json::{Map, Value, json};
 
 /// The enum whose only value is `null` in JSON.
 pub(super) const NULL: &str = "google.protobuf.NullValue";
 
-const SECONDS_PER_DAY: i64 = 86_400;
+/// Civil times reach to the end of the year 9999, unlike the timestamps of jiff.
+const EPOCH: DateTime = jiff::civil::datetime(1970, 1, 1, 0, 0, 0, 0);
 /// The first second of year 1 and the last of year 9999, since 1970.
 const TIMESTAMPS: std::ops::RangeInclusive<i64> = -62_135_596_800..=253_402_300_799;
 /// About 10,000 years.
@@ -64,11 +67,8 @@ pub fn timestamp(seconds: i64, nanos: i64) -> Option<String> {
     if !TIMESTAMPS.contains(&seconds) {
         return None;
     }
-    let (year, month, day) = date(seconds.div_euclid(SECONDS_PER_DAY));
-    let second = seconds.rem_euclid(SECONDS_PER_DAY);
-    let (hour, minute, second) = (second / 3600, second / 60 % 60, second % 60);
-    let fraction = fraction(nanos);
-    Some(format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}{fraction}Z"))
+    let time = EPOCH.checked_add(SignedDuration::from_secs(seconds)).ok()?;
+    Some(format!("{time}{}Z", fraction(nanos)))
 }
 
 fn duration(seconds: i64, nanos: i64) -> Option<String> {
@@ -100,11 +100,10 @@ pub fn parse_timestamp(text: &str) -> Option<(i64, i32)> {
     let (clock, zone) = time.split_at(at);
     let (clock, fraction) = clock.split_once('.').map_or((clock, None), |(clock, part)| (clock, Some(part)));
     let [hour, minute, second] = numbers(clock, ':', [2, 2, 2])?;
-    let days = days(year, month, day)?;
-    if hour > 23 || minute > 59 || second > 59 {
-        return None;
-    }
-    let seconds = days * SECONDS_PER_DAY + hour * 3600 + minute * 60 + second - offset(zone)?;
+    // The parser of jiff also accepts ISO 8601's other forms and leap seconds, which Protobuf does not.
+    let [month, day, hour, minute, second] = [month, day, hour, minute, second].map(|n| i8::try_from(n).ok());
+    let local = DateTime::new(i16::try_from(year).ok()?, month?, day?, hour?, minute?, second?, 0).ok()?;
+    let seconds = local.duration_since(EPOCH).as_secs() - offset(zone)?;
     TIMESTAMPS.contains(&seconds).then_some((seconds, parse_fraction(fraction)?))
 }
 
@@ -150,31 +149,6 @@ fn numbers<const N: usize>(text: &str, separator: char, lengths: [usize; N]) -> 
         *number = part.parse().ok()?;
     }
     parts.next().is_none().then_some(numbers)
-}
-
-/// The days of a leap year before each month, counted from March, so that the leap day is the last one.
-fn days_before(month_from_march: i64) -> i64 {
-    (153 * month_from_march + 2) / 5
-}
-
-/// Days since 1970, in the Gregorian calendar.
-fn days(year: i64, month: i64, day: i64) -> Option<i64> {
-    let (years, months) = if month > 2 { (year, month - 3) } else { (year - 1, month + 9) };
-    let leap_days = years.div_euclid(4) - years.div_euclid(100) + years.div_euclid(400);
-    let days = years * 365 + leap_days + days_before(months) + day - 1 - 719_468;
-    ((1..=12).contains(&month) && date(days) == (year, month, day)).then_some(days)
-}
-
-fn date(days: i64) -> (i64, i64, i64) {
-    // Days since the first of March of year 0; 146,097 of them are 400 years.
-    let days = days + 719_468;
-    let (centuries, rest) = (days.div_euclid(146_097), days.rem_euclid(146_097));
-    let years = (rest - rest / 1460 + rest / 36_524 - rest / 146_096) / 365;
-    let day_of_year = rest - (365 * years + years / 4 - years / 100);
-    let month = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - days_before(month) + 1;
-    let year = centuries * 400 + years;
-    if month < 10 { (year, month + 3, day) } else { (year + 1, month - 9, day) }
 }
 
 /// `orderId` as `order_id`.
