@@ -1,4 +1,7 @@
 //! The shell of one node: sockets, threads, timers, HTTP, config file, signals. It decides nothing.
+//!
+//! Each folder imports only from those before it: `process`, `disk`, `security`, `net`, `runtime`, `settings`,
+//! `services`, `sql`, `http`, `stopped` (the offline tools), and `run`, which starts and stops a node.
 #![forbid(unsafe_code)]
 
 mod disk;

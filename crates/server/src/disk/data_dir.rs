@@ -1,6 +1,6 @@
 //! Detects who created a data directory: Kafka, an earlier release, or another node.
 
-use crate::ServerError;
+use crate::error::ServerError;
 use broker::health::Finding;
 use cluster::config::{NodeConfig, Overrides, data_dirs};
 use seglog::dir::{LogDir, find_kafka_file};
@@ -90,6 +90,12 @@ pub fn check_data_dir(path: &Path) -> Result<(), ServerError> {
              directory elsewhere (log.dirs or --data-dir; it needs no formatting), and copy the topics from the running \
              Kafka cluster with `ottla mirror link create`"
         ))),
-        Err(error) => Err(crate::run::unusable_directory(&shown.to_string(), &error)),
+        Err(error) => Err(unusable_directory(&shown.to_string(), &error)),
     }
+}
+
+pub(crate) fn unusable_directory(dir: &str, error: &DiskError) -> ServerError {
+    ServerError(format!(
+        "The data directory {dir} cannot be used: {error}. Choose another with --data-dir (log.dirs)"
+    ))
 }

@@ -1,5 +1,6 @@
 //! The connections of an HTTP listener: TLS, time limits, and how many there may be.
 
+use crate::net::listen::HttpSocket;
 use crate::net::unauthenticated::Unauthenticated;
 use crate::security::tls_files::ListenerTls;
 use broker::loggers::NETWORK;
@@ -95,17 +96,6 @@ pub(crate) struct HttpClient {
 /// What a listener serves.
 pub(super) trait Service: Clone + Send + Sync + 'static {
     fn answer(&self, client: &HttpClient, request: Request<Incoming>) -> impl Future<Output = Answer> + Send;
-}
-
-/// A listener that is bound.
-#[derive(Debug)]
-pub(crate) struct HttpSocket {
-    pub(crate) socket: std::net::TcpListener,
-    /// Its host as the settings have it.
-    pub(crate) host: String,
-    pub(crate) tls: Option<Arc<ListenerTls>>,
-    /// How many connections it has at most. Further ones replace old ones.
-    pub(crate) connections_max: usize,
 }
 
 /// Serves the connections of a listener until the process ends.

@@ -8,9 +8,8 @@ mod metrics;
 mod rebinding;
 mod schemas;
 
-pub(crate) use connections::HttpSocket;
-
 use self::console::ConsoleService;
+use crate::net::listen::HttpSockets;
 use crate::process::clock::Clock;
 use crate::runtime::router::Router;
 use crate::security::tls_files::ListenerTls;
@@ -117,29 +116,6 @@ pub(crate) struct State {
 impl State {
     fn view(&self) -> Arc<View> {
         self.view.lock().unwrap_or_else(PoisonError::into_inner).clone()
-    }
-}
-
-/// The sockets of a node for HTTP.
-#[derive(Debug)]
-pub(crate) struct HttpSockets {
-    /// For health and metrics.
-    pub(crate) main: Vec<HttpSocket>,
-    /// For the schema registry.
-    pub(crate) schema_registry: Vec<HttpSocket>,
-    /// The certificate of those with TLS.
-    pub(crate) tls: Option<Arc<ListenerTls>>,
-}
-
-impl HttpSockets {
-    /// The first address for metrics, and the first one of the schema registry.
-    pub(crate) fn addresses(&self) -> (Option<SocketAddr>, Option<SocketAddr>) {
-        let first = |sockets: &[HttpSocket]| sockets.first()?.socket.local_addr().ok();
-        (first(&self.main), first(&self.schema_registry))
-    }
-
-    pub(crate) const fn is_empty(&self) -> bool {
-        self.main.is_empty() && self.schema_registry.is_empty()
     }
 }
 

@@ -3,8 +3,8 @@
 //! Beyond a limit, a small reserve admits other nodes and the command line, so that a full node still replicates and
 //! can be administered. Any other client is closed at its first request.
 
+use super::client_sockets::ClientSockets;
 use super::unauthenticated::Unauthenticated;
-use crate::runtime::watchdog::ClientSockets;
 use broker::loggers::NETWORK;
 use broker::{Limit, LimitUse};
 use bytes::Bytes;

@@ -1,6 +1,5 @@
 //! Opening sockets, with errors that name the flag to change.
 
-use crate::http::{HttpSocket, HttpSockets};
 use crate::security::tls_files::ListenerTls;
 use cluster::config::{HTTP_LISTENER, HttpConfig, HttpListener, Listener, NodeConfig, Route};
 use rustix::net::{AddressFamily, SocketFlags, SocketType, sockopt};
@@ -39,6 +38,40 @@ impl BoundListener {
             has_handshake: *has_handshake,
             tls: tls.clone(),
         }
+    }
+}
+
+/// An HTTP listener that is bound.
+#[derive(Debug)]
+pub(crate) struct HttpSocket {
+    pub(crate) socket: std::net::TcpListener,
+    /// Its host as the settings have it.
+    pub(crate) host: String,
+    pub(crate) tls: Option<Arc<ListenerTls>>,
+    /// How many connections it has at most. Further ones replace old ones.
+    pub(crate) connections_max: usize,
+}
+
+/// The sockets of a node for HTTP.
+#[derive(Debug)]
+pub(crate) struct HttpSockets {
+    /// For health and metrics.
+    pub(crate) main: Vec<HttpSocket>,
+    /// For the schema registry.
+    pub(crate) schema_registry: Vec<HttpSocket>,
+    /// The certificate of those with TLS.
+    pub(crate) tls: Option<Arc<ListenerTls>>,
+}
+
+impl HttpSockets {
+    /// The first address for metrics, and the first one of the schema registry.
+    pub(crate) fn addresses(&self) -> (Option<SocketAddr>, Option<SocketAddr>) {
+        let first = |sockets: &[HttpSocket]| sockets.first()?.socket.local_addr().ok();
+        (first(&self.main), first(&self.schema_registry))
+    }
+
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.main.is_empty() && self.schema_registry.is_empty()
     }
 }
 

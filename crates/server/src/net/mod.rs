@@ -2,6 +2,7 @@
 
 pub(crate) mod admission;
 pub(crate) mod advertised;
+pub(crate) mod client_sockets;
 pub(crate) mod idle_timeout;
 pub(crate) mod inbox;
 pub(crate) mod link_security;

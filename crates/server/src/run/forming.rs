@@ -7,7 +7,7 @@ use crate::process::lifecycle::{End, PROGRESS_EVERY, PROGRESS_FIRST};
 use crate::process::thread;
 use crate::runtime::accept::{Acceptor, LimitsNow};
 use crate::runtime::reactor::{self, Core, Limits};
-use crate::runtime::router::{Mailbox, Owners, Router, ToReactor};
+use crate::runtime::router::{Mailbox, Owners, Router, ToLinks, ToReactor};
 use crate::runtime::{disk_tasks, links};
 use base::{Instant, Now};
 use broker::loggers::NODE;
@@ -124,7 +124,7 @@ impl Forming {
 fn route(
     shell: &UnboundedSender<ToReactor>,
     end: UnboundedSender<End>,
-) -> (Router, UnboundedReceiver<links::ToLinks>) {
+) -> (Router, UnboundedReceiver<ToLinks>) {
     let (links, wanted) = unbounded_channel();
     let others = Owner::others().map(|owner| (owner, Mailbox::Shell(shell.clone())));
     let owners = Owners { reactors: Vec::new(), others: Arc::new(others.collect()) };

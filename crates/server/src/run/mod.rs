@@ -4,16 +4,16 @@ mod forming;
 
 use crate::disk::{data_dir, space};
 use crate::error::ServerError;
-use crate::http::{self, HttpSockets, HttpState, Phase};
+use crate::http::{self, HttpState, Phase};
 use crate::net::advertised;
 use crate::net::inbox::Arriving;
 use crate::net::link_security::{self, LinkSecurity};
-use crate::net::listen::{self, BoundListener};
+use crate::net::listen::{self, BoundListener, HttpSockets};
 use crate::process::audit::AuditLines;
 use crate::process::clock::{Clock, entropy};
 use crate::process::descriptors::{self, Descriptors};
 use crate::process::lifecycle::{End, Lifecycle, Signals};
-use crate::process::logging::Logging;
+use crate::process::logging::{self, Logging};
 use crate::process::{free_memory, thread};
 use crate::runtime::accept::{Acceptor, LimitsNow};
 use crate::runtime::objects::Objects;
@@ -200,12 +200,6 @@ fn bracketed(host: &str) -> String {
     if host.contains(':') { format!("[{host}]") } else { host.to_owned() }
 }
 
-pub(crate) fn unusable_directory(dir: &str, error: &seglog::disk::DiskError) -> ServerError {
-    ServerError(format!(
-        "The data directory {dir} cannot be used: {error}. Choose another with --data-dir (log.dirs)"
-    ))
-}
-
 fn absolute(path: &str) -> String {
     std::path::absolute(path).map_or_else(|_| path.to_owned(), |path| path.display().to_string())
 }
@@ -256,7 +250,7 @@ impl Process {
     fn boot(&self, settings: Overrides, endpoints: Vec<Endpoint>) -> Result<Boot, ServerError> {
         let config = &self.config;
         let disk = data_dir::create(config.log.dir.as_ref());
-        let disk = disk.map_err(|error| unusable_directory(&config.log.dir, &error))?;
+        let disk = disk.map_err(|error| data_dir::unusable_directory(&config.log.dir, &error))?;
         let files = self.descriptors.files / config.log.dirs().count();
         let cached = |disk: RealDisk| Arc::new(HandleCache::new(Arc::new(disk), files)) as Arc<dyn Disk>;
         let open = |dir: &String| DiskToOpen {
@@ -500,7 +494,7 @@ impl Running {
         };
         let lines =
             lines.map_err(|cause| ServerError(format!("{cause}. The next start recovers the logs")))?;
-        crate::runtime::owner::log(broker::Owner::Storage, &lines);
+        logging::owners::log(broker::Owner::Storage, &lines);
         let failure = lines.into_iter().rfind(|line| line.level == broker::Level::Error);
         failure.map_or(Ok(()), |line| Err(ServerError(format!("{}. Run `ottla storage verify`", line.text))))
     }

@@ -1,4 +1,5 @@
-//! The threads that run jobs, in lanes: a flush or a write of the metadata log never waits behind reads and deletions.
+//! The threads that run disk tasks, in lanes: a flush or a write of the metadata log never waits behind reads
+//! and deletions.
 
 use super::flush_pool::{self, FlushPool};
 use super::router::Router;

@@ -3,7 +3,7 @@
 //! An owner opens a link and sends frames over it; its inputs are that the link is up, frames, and that the link is
 //! down. The owner decides which nodes to connect to and when to retry.
 
-use super::router::Owners;
+use super::router::{Owners, ToLinks};
 use crate::net::inbox::{Arriving, Inbox};
 use crate::net::link_security::LinkSecurity;
 use crate::net::outbox::{Outbox, Sent};
@@ -39,30 +39,6 @@ const UNCONFIRMED_MAX: Duration = Duration::from_secs(5);
 const OUTBOX_BYTES_MAX: u64 = 64 << 20;
 /// How often the links may still run when all owners have ended.
 const LAST_TURNS: usize = 4;
-
-/// The effects of one owner on its links.
-#[derive(Debug)]
-pub(crate) struct ToLinks {
-    owner: Owner,
-    dials: Vec<Dial>,
-    sends: Vec<(LinkId, Bytes)>,
-    close_links: Vec<LinkId>,
-}
-
-impl ToLinks {
-    /// Takes it out of the owner's effects; `None` if nothing is wanted.
-    pub(crate) fn take(owner: Owner, fx: &mut Effects) -> Option<Self> {
-        if fx.dials.is_empty() && fx.sends.is_empty() && fx.close_links.is_empty() {
-            return None;
-        }
-        Some(Self {
-            owner,
-            dials: std::mem::take(&mut fx.dials),
-            sends: std::mem::take(&mut fx.sends),
-            close_links: std::mem::take(&mut fx.close_links),
-        })
-    }
-}
 
 /// The open links of an owner, on its own thread: events that were in transit when it closed a link are dropped.
 #[derive(Debug, Default)]

@@ -5,8 +5,7 @@ use super::router::Router;
 use crate::process::clock::Clock;
 use crate::process::lifecycle::End;
 use base::Instant;
-use broker::loggers::{GROUPS, METADATA, NETWORK, NODE, REPLICATION, SCHEMAS, TRANSACTIONS};
-use broker::{Effects, Input, Level, LogLine, Owner, OwnerLoop};
+use broker::{Effects, Input, Owner, OwnerLoop};
 use std::collections::VecDeque;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
@@ -89,31 +88,6 @@ impl Shell<'_> {
                 }
             }
             self.router.pass_on(self.id, effects);
-        }
-    }
-}
-
-/// Writes an owner's lines to the log, under its logger.
-pub(crate) fn log(owner: Owner, lines: &[LogLine]) {
-    /// A logger's name is fixed where a line is written.
-    macro_rules! write {
-        ($logger:expr, $level:expr, $text:expr) => {
-            match $level {
-                Level::Error => tracing::error!(target: $logger, "{}", $text),
-                Level::Warn => tracing::warn!(target: $logger, "{}", $text),
-                Level::Info => tracing::info!(target: $logger, "{}", $text),
-            }
-        };
-    }
-    for LogLine { level, text } in lines {
-        match owner.logger() {
-            NETWORK => write!(NETWORK, level, text),
-            METADATA => write!(METADATA, level, text),
-            GROUPS => write!(GROUPS, level, text),
-            REPLICATION => write!(REPLICATION, level, text),
-            TRANSACTIONS => write!(TRANSACTIONS, level, text),
-            SCHEMAS => write!(SCHEMAS, level, text),
-            _ => write!(NODE, level, text),
         }
     }
 }

@@ -8,6 +8,7 @@ use crate::net::inbox::{Arriving, Inbox};
 use crate::net::outbox::{Outbox, Sent};
 use crate::net::transport::Transport;
 use crate::process::clock::Clock;
+use crate::process::logging;
 use base::{Instant, Now};
 use broker::loggers::NETWORK;
 use broker::{ConnId, Effects, Input, Mail, Owner, Reactor};
@@ -489,7 +490,7 @@ impl<C: Core> Shell<C> {
             for conn in effects.resumed {
                 self.with_connection(conn, |_| {});
             }
-            crate::runtime::owner::log(own, &effects.log);
+            logging::owners::log(own, &effects.log);
             self.note_wake(effects.wake_at);
             if let Some(reason) = effects.fatal {
                 self.router.fatal(reason);

@@ -1,12 +1,13 @@
 //! Connects the threads: the mailboxes of owners, the job threads, the links, and the end of the process.
 
 use super::disk_tasks::{self, Jobs, Queues};
-use super::links::ToLinks;
 use super::objects::{Host, Objects};
 use crate::net::admission::Admitted;
 use crate::process::lifecycle::End;
+use crate::process::logging;
 use broker::loggers::NODE;
-use broker::{Addressed, Effects, Input, Job, Mail, Owner};
+use broker::{Addressed, Dial, Effects, Input, Job, LinkId, Mail, Owner};
+use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -37,6 +38,30 @@ pub(crate) struct Accepted {
     pub(crate) tls: Option<Arc<rustls::ServerConfig>>,
     /// Whether it may do without.
     pub(crate) is_tls_optional: bool,
+}
+
+/// The effects of one owner on its links.
+#[derive(Debug)]
+pub(crate) struct ToLinks {
+    pub(super) owner: Owner,
+    pub(super) dials: Vec<Dial>,
+    pub(super) sends: Vec<(LinkId, Bytes)>,
+    pub(super) close_links: Vec<LinkId>,
+}
+
+impl ToLinks {
+    /// Takes it out of the owner's effects; `None` if nothing is wanted.
+    pub(crate) fn take(owner: Owner, fx: &mut Effects) -> Option<Self> {
+        if fx.dials.is_empty() && fx.sends.is_empty() && fx.close_links.is_empty() {
+            return None;
+        }
+        Some(Self {
+            owner,
+            dials: std::mem::take(&mut fx.dials),
+            sends: std::mem::take(&mut fx.sends),
+            close_links: std::mem::take(&mut fx.close_links),
+        })
+    }
 }
 
 /// Where an owner finds what happens to it.
@@ -129,7 +154,7 @@ impl Router {
             .objects
             .into_iter()
             .for_each(|request| self.objects.send(request, &(self.owners.clone(), self.end.clone())));
-        crate::runtime::owner::log(owner, &effects.log);
+        logging::owners::log(owner, &effects.log);
         effects.fatal.into_iter().for_each(|reason| self.fatal(reason));
     }
 

@@ -3,4 +3,5 @@
 pub(crate) mod issuers;
 pub(crate) mod key_file;
 pub(crate) mod keytabs;
+pub(crate) mod peers;
 pub(crate) mod tls_files;

@@ -6,8 +6,8 @@ use crate::net::advertised;
 use crate::net::link_security::ControllerTls;
 use crate::security::key_file::KeyFile;
 use crate::security::keytabs::Keytabs;
+use crate::security::peers;
 use crate::security::tls_files;
-use crate::services::peer_trust;
 use cluster::config::{HTTP_LISTENER, NodeConfig, Overrides, data_dirs, review};
 use std::collections::BTreeMap;
 
@@ -55,9 +55,9 @@ pub fn validate(sources: &Sources) -> Validation {
         errors.extend(crate::runtime::objects::Objects::open(&config.remote, &review.settings).err());
         errors.extend(data_dir::other_owner(config));
         errors.extend(config.exposure_error().filter(|_| data_dir::is_new(config.log.dir.as_ref())));
-        config.peers.own_subjects = peer_trust::own_subjects(config);
+        config.peers.own_subjects = peers::own_subjects(config);
         errors.extend(refused_certificates(config));
-        peer_trust::review(config, &mut errors, &mut warnings);
+        peers::review(config, &mut errors, &mut warnings);
         let may_form = config.roles.controller
             && !config.quorum.has_peers()
             && data_dir::is_new(config.log.dir.as_ref());

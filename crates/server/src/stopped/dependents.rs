@@ -1,7 +1,7 @@
 //! Keeps SQL jobs and the schema registry from computing wrong results after a repair of their topics.
 
 use super::StoppedNode;
-use crate::ServerError;
+use crate::error::ServerError;
 use broker::health::Finding;
 use cluster::config::{SCHEMA_IDS_KEY, SchemaIds, SqlJob};
 use cluster::{Image, SCHEMAS_TOPIC};

@@ -1,7 +1,7 @@
 //! Describes the batches of a partition, and the entries of the metadata log.
 
 use super::StoppedNode;
-use crate::ServerError;
+use crate::error::ServerError;
 use broker::StoppedMetadata;
 use cluster::Record;
 use cluster::config::ResourceKind;

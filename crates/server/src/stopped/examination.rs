@@ -1,7 +1,7 @@
 //! Reads a whole data directory.
 
 use super::StoppedNode;
-use crate::ServerError;
+use crate::error::ServerError;
 use base::{BrokerId, PartitionIndex};
 use broker::{StoppedCatalog, StoppedMetadata};
 use seglog::LogDamage;

@@ -2,7 +2,7 @@
 
 use super::tiered::{Tier, TierAccess};
 use super::{Repair, StoppedNode};
-use crate::ServerError;
+use crate::error::ServerError;
 use seglog::stopped::{LostMarker, Verified};
 use std::fmt;
 use wire::record::EndTxn;

@@ -1,7 +1,7 @@
 //! Lets a partition whose directory is lost begin empty, so that the rest of its topic need not be deleted.
 
 use super::{Repair, Step, StoppedNode, dependents};
-use crate::ServerError;
+use crate::error::ServerError;
 use admin::health::some_of;
 use broker::health::Finding;
 use cluster::Image;

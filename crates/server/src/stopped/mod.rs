@@ -21,7 +21,7 @@ pub use recover::{PlannedChange, Recover};
 pub use repair::{Repair, Step};
 pub use tiered::{TierAccess, TierStore};
 
-use crate::ServerError;
+use crate::error::ServerError;
 use base::Uuid;
 use broker::DiskToOpen;
 use seglog::PartitionName;

@@ -1,7 +1,7 @@
 //! Takes the damaged or missing batches of partitions from other copies of their directories.
 
 use super::{Examination, Repair, Step, StoppedNode};
-use crate::ServerError;
+use crate::error::ServerError;
 use seglog::PartitionName;
 use seglog::disk::RealDisk;
 use seglog::stopped::Lineage;

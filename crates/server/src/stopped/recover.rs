@@ -2,7 +2,7 @@
 
 use super::repair::{LOST_CHANGES, adoptions};
 use super::{Examination, StoppedNode};
-use crate::ServerError;
+use crate::error::ServerError;
 use base::{BrokerId, Uuid};
 use broker::stopped::{QuorumRecovery, RecoveredPartition, Recovery, Rejoin};
 use broker::{MetadataRepair, StoppedMetadata};

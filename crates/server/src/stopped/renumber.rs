@@ -1,7 +1,7 @@
 //! Corrects the base offsets and leader epochs of batches that are otherwise whole, and single bytes of transaction markers. That loses nothing, so other replicas do not matter.
 
 use super::{Examination, Repair, Step, StoppedNode};
-use crate::ServerError;
+use crate::error::ServerError;
 use seglog::stopped::{StoppedDir, StoppedError, Verified};
 
 const PLAN_OUTDATED: &str =

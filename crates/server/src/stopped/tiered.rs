@@ -1,7 +1,7 @@
 //! What the repair of a tiered log needs. Damage below the tier end loses nothing: the node reads those records from the store.
 
 use super::StoppedNode;
-use crate::ServerError;
+use crate::error::ServerError;
 use base::EndOffset;
 use broker::tier::{Request, TierPartition, cluster_folder, read_outcomes};
 use cluster::Image;

@@ -28,7 +28,7 @@ const CYCLES: &[(&str, usize)] = &[
     ("mirror", 12),
     ("replica", 11),
     ("seglog", 13),
-    ("server", 33),
+    ("server", 4),
     ("sim", 24),
     ("sql", 2),
     ("tls", 6),

@@ -6,10 +6,11 @@ mod revocation;
 mod scripts;
 mod ticket;
 
-use super::connections::{Answer, HttpClient, HttpSocket, Payload, Refused, body, plain, typed};
+use super::connections::{Answer, HttpClient, Payload, Refused, body, plain, typed};
 use super::login::{caller, requires_login};
 use super::schemas::{SchemaService, as_registry_error};
 use super::{HttpState, Phase, State};
+use crate::net::listen::HttpSocket;
 use crate::runtime::gateway;
 use crate::{settings, sql};
 use auth::Secret;

@@ -1,6 +1,6 @@
 //! The metrics that clients have pushed to this node, with labels that name the client.
 
-use super::{Labelled, Page};
+use super::page::{Labelled, Page};
 use broker::PushedMetrics;
 use std::collections::BTreeMap;
 use std::fmt;

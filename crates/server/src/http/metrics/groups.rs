@@ -1,6 +1,6 @@
 //! The metrics of groups: counts have Kafka's names, and offsets those of kafka_exporter.
 
-use super::{Number as _, Page};
+use super::page::{Number as _, Page};
 use admin::lag::{PartitionLag, Survey, TopicLag};
 use broker::{CountedGroup, Counters, LoadTimes, QueueCensus};
 use std::collections::BTreeMap;

@@ -1,6 +1,6 @@
 //! The metrics of the health model. A value that is unknown has no series.
 
-use super::Page;
+use super::page::Page;
 use base::Span;
 use broker::health::{Check, Health};
 use cluster::config::Cause;

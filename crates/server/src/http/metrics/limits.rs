@@ -1,6 +1,6 @@
 //! The metrics of the limits that protect a node from its clients.
 
-use super::Page;
+use super::page::Page;
 use base::Instant;
 use broker::{Limit, Shared};
 use std::fmt;

@@ -1,6 +1,6 @@
 //! The metrics of the SQL jobs that run on this node. A figure that is unknown has no sample.
 
-use super::Page;
+use super::page::Page;
 use broker::JobStatuses;
 use jobs::{State, Status, WarningKind};
 use std::fmt;

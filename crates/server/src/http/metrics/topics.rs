@@ -1,6 +1,6 @@
 //! Bytes by topic. The sums are kept here, because a counter must not fall when a replica leaves the node.
 
-use super::Page;
+use super::page::Page;
 use crate::http::State;
 use broker::Transfer;
 use std::collections::BTreeMap;

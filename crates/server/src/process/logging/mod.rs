@@ -1,6 +1,7 @@
 //! Writes log lines to standard error, as text or JSON, filtered by the loggers' levels. The latest ones stay in memory as well.
 
 mod keep;
+pub(crate) mod owners;
 mod pace;
 
 use broker::RecentLog;
