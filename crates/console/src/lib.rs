@@ -4,6 +4,9 @@
 //! that rights, quotas and the audit log are those of all other clients. One node answers for the whole cluster: it requests offsets
 //! and sizes from the others, gives each user the part that the ACLs allow, and names the brokers that are silent. While
 //! no page is open, only the figures of the last hour are sampled ([`Console::watch`]), in large clusters by a few nodes.
+//!
+//! The handlers in `api` use a `session`, which sends the requests and fills the `state`. `state` and `http` import
+//! neither of them.
 #![forbid(unsafe_code)]
 
 mod api;
@@ -20,21 +23,22 @@ pub use erased::NodeConsole;
 pub use formats::files::{FileFormat, FileHeader, FileRecord, RecordFile, Remarks};
 pub use http::assets::{CONTENT_SECURITY_POLICY, File, file};
 pub use http::events::Events;
+pub use http::message::{IngestRequest, Method, Request, Response};
 pub use http::trust::{MARKER, Origin};
 pub use node::Cluster;
 
 use api::{
-    brokers, drain, groups, logs, mirrors, moves, overview, records, rules, sql_jobs, topics, who_can,
+    brokers, drain, groups, logs, mirrors, moves, overview, records, rules, series, sql_jobs, topics, who_can,
 };
 use base::{Instant, Span};
 use broker::{CLUSTER_NAME, Caller, Operation, Principal, ResourceType};
-use http::addresses::Place;
+use http::addresses::Route;
 use http::problem::Problem;
 use http::query::Query;
 use http::{addresses, assets, trust};
 use serde_json::{Value, json};
 use session::{Session, Shared};
-use state::{changes, history, responses};
+use state::responses;
 use std::sync::Arc;
 
 /// Where the data is.
@@ -75,57 +79,11 @@ const PAGES: &[&str] = &[
 const SCHEMA_PAGES: &[&str] = &["schemas", "topics/schemas"];
 
 /// The responses that are kept until the figures or the metadata change.
-const REPEATED: &[Place] =
-    &[Place::Health, Place::Cluster, Place::Series, Place::Topics, Place::Topic, Place::Groups];
+const REPEATED: &[Route] =
+    &[Route::Health, Route::Cluster, Route::Series, Route::Topics, Route::Topic, Route::Groups];
 
 /// How often it is noted whether brokers have gone or partitions have other leaders.
 const LOOK_EVERY: Span = Span::from_secs(1);
-
-/// What a request does.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Method {
-    /// Reads.
-    Get,
-    /// Changes, or plans a change.
-    Post,
-    /// Deletes, or plans that.
-    Delete,
-}
-
-/// A request of a page.
-#[derive(Clone, Debug)]
-pub struct Request<'a> {
-    /// What it does.
-    pub method: Method,
-    /// The path below [`API`].
-    pub path: &'a str,
-    /// What follows the question mark.
-    pub query: &'a str,
-    /// JSON, or nothing.
-    pub body: &'a [u8],
-}
-
-/// A request to `POST /topics/NAME`.
-#[derive(Clone, Debug)]
-pub struct IngestRequest<'a> {
-    /// The name of the topic.
-    pub topic: &'a str,
-    /// What follows the question mark.
-    pub query: &'a str,
-    /// JSON or JSON lines, not compressed.
-    pub body: &'a [u8],
-    /// The header `Idempotency-Key`.
-    pub idempotency_key: Option<&'a [u8]>,
-}
-
-/// The response.
-#[derive(Debug)]
-pub enum Response {
-    /// A status and JSON.
-    Json(u16, String),
-    /// A stream of events.
-    Events(Events),
-}
 
 /// Who may use the console.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -261,15 +219,15 @@ impl<C: Cluster> Session<C> {
     async fn answer(&self, request: &Request<'_>, access: Access) -> Result<Response, Problem> {
         let query = Query::parse(request.query);
         let found = addresses::find(request.method, request.path);
-        let (place, names) = found.ok_or_else(|| Problem::not_found(request.path))?;
+        let (route, names) = found.ok_or_else(|| Problem::not_found(request.path))?;
         let body = match request.body {
             [] => Value::Null,
             body => serde_json::from_slice(body)
                 .map_err(|error| Problem::invalid(format!("The body is no JSON: {error}")))?,
         };
-        self.check_change(place, (request.method, &query, &body))?;
-        let response = self.respond(place, (&names, &query, &body), access);
-        match self.fresh_since().filter(|_| REPEATED.contains(&place)) {
+        self.check_change(route, (request.method, &query, &body))?;
+        let response = self.respond(route, (&names, &query, &body), access);
+        match self.fresh_since().filter(|_| REPEATED.contains(&route)) {
             Some(since) => self.kept_or((request, since), response).await,
             None => response.await,
         }
@@ -300,7 +258,7 @@ impl<C: Cluster> Session<C> {
     /// Changes are made or planned, but not both. Plans change nothing, so that they are allowed for all.
     fn check_change(
         &self,
-        place: Place,
+        route: Route,
         (method, query, body): (Method, &Query, &Value),
     ) -> Result<(), Problem> {
         let (is_plan, has_plan) = match method {
@@ -308,7 +266,7 @@ impl<C: Cluster> Session<C> {
             Method::Post => (body["dry_run"] == true, !body["plan"].is_null()),
             Method::Delete => (query.has("dry_run"), query.has("plan")),
         };
-        if is_plan && (has_plan || place == Place::RecordsProduce) {
+        if is_plan && (has_plan || route == Route::RecordsProduce) {
             return Err(Problem::invalid(
                 "dry_run: it is for changes that have a plan, and not for carrying it out",
             ));
@@ -321,61 +279,61 @@ impl<C: Cluster> Session<C> {
 
     async fn respond(
         &self,
-        place: Place,
+        route: Route,
         (names, query, body): (&[String], &Query, &Value),
         access: Access,
     ) -> Result<Response, Problem> {
         let name = names.first().map(String::as_str).unwrap_or_default();
-        let value = match place {
-            Place::OpenApi => return Ok(Response::Json(200, OPENAPI.to_owned())),
-            Place::Record => return Ok(Response::Json(200, records::one(self, record(names)?).await?)),
-            Place::Records => return records::search(self, (name, query)).await.map(Response::Events),
-            Place::Export => return records::export(self, (name, query)).await.map(Response::Events),
-            Place::Tail => return records::tail(self, (name, query)).await.map(Response::Events),
-            Place::Access => rules::access(self).await,
-            Place::Brokers => brokers::list(self).await,
-            Place::BrokerDrain => drain::begin(self, (name, body)).await,
-            Place::BrokerDrainCancel => drain::cancel(self, name).await,
-            Place::Changes => return Ok(Response::Json(200, changes::list(self))),
-            Place::Cluster => overview::picture(self, query).await,
-            Place::Group => groups::one(self, name).await,
-            Place::GroupDelete => groups::delete(self, (name, query)).await,
-            Place::GroupReset => groups::reset(self, (name, body)).await,
-            Place::Groups => groups::list(self, query).await,
-            Place::Health => overview::health(self).await,
-            Place::Import => records::import(self, (name, body)).await,
-            Place::JobDelete => sql_jobs::delete(self, (name, query)).await,
-            Place::JobPause => sql_jobs::pause(self, (name, body)).await,
-            Place::Jobs => sql_jobs::list(self).await,
-            Place::Links => mirrors::links(self).await,
-            Place::LinkCreate => mirrors::create(self, body).await,
-            Place::LinkDelete => mirrors::delete(self, (name, query)).await,
-            Place::LinkPause => mirrors::pause(self, (name, body)).await,
-            Place::Logs => logs::list(self, query).await,
-            Place::Me => Ok(self.me(access)),
-            Place::Mirrors => mirrors::topics(self, query).await,
-            Place::MirrorsPromote => mirrors::promote(self, body).await,
-            Place::Quotas => rules::quotas(self).await,
-            Place::Readers => groups::readers(self, record(names)?).await,
-            Place::RecordsProduce => records::produce(self, (name, body)).await,
-            Place::Series => history::series(self, query),
-            Place::Timeline => records::timeline(self, (name, query)).await,
-            Place::Topic => topics::one(self, name).await,
-            Place::TopicConfigs => topics::configs(self, name).await,
-            Place::TopicConfigsAlter => topics::alter(self, (name, body)).await,
-            Place::TopicDelete => topics::delete(self, (name, query)).await,
-            Place::TopicGroups => groups::of_topic(self, name).await,
-            Place::TopicMove => moves::begin(self, (name, body)).await,
-            Place::TopicMoves => moves::list(self, name).await,
-            Place::TopicMovesCancel => moves::cancel(self, name).await,
-            Place::TopicPartitions => topics::partitions(self, name).await,
-            Place::TopicProducers => topics::producers(self, name).await,
-            Place::TopicProducersAbort => topics::abort(self, (name, body)).await,
-            Place::Topics => topics::list(self, query).await,
-            Place::TopicsCreate => topics::create(self, body).await,
-            Place::Transactions => rules::transactions(self).await,
-            Place::Users => rules::users(self).await,
-            Place::WhoCan => who_can::answer(self, query).await,
+        let value = match route {
+            Route::OpenApi => return Ok(Response::Json(200, OPENAPI.to_owned())),
+            Route::Record => return Ok(Response::Json(200, records::one(self, record(names)?).await?)),
+            Route::Records => return records::search(self, (name, query)).await.map(Response::Events),
+            Route::Export => return records::export(self, (name, query)).await.map(Response::Events),
+            Route::Tail => return records::tail(self, (name, query)).await.map(Response::Events),
+            Route::Access => rules::access(self).await,
+            Route::Brokers => brokers::list(self).await,
+            Route::BrokerDrain => drain::begin(self, (name, body)).await,
+            Route::BrokerDrainCancel => drain::cancel(self, name).await,
+            Route::Changes => return Ok(Response::Json(200, overview::changes(self))),
+            Route::Cluster => overview::picture(self, query).await,
+            Route::Group => groups::one(self, name).await,
+            Route::GroupDelete => groups::delete(self, (name, query)).await,
+            Route::GroupReset => groups::reset(self, (name, body)).await,
+            Route::Groups => groups::list(self, query).await,
+            Route::Health => overview::health(self).await,
+            Route::Import => records::import(self, (name, body)).await,
+            Route::JobDelete => sql_jobs::delete(self, (name, query)).await,
+            Route::JobPause => sql_jobs::pause(self, (name, body)).await,
+            Route::Jobs => sql_jobs::list(self).await,
+            Route::Links => mirrors::links(self).await,
+            Route::LinkCreate => mirrors::create(self, body).await,
+            Route::LinkDelete => mirrors::delete(self, (name, query)).await,
+            Route::LinkPause => mirrors::pause(self, (name, body)).await,
+            Route::Logs => logs::list(self, query).await,
+            Route::Me => Ok(self.me(access)),
+            Route::Mirrors => mirrors::topics(self, query).await,
+            Route::MirrorsPromote => mirrors::promote(self, body).await,
+            Route::Quotas => rules::quotas(self).await,
+            Route::Readers => groups::readers(self, record(names)?).await,
+            Route::RecordsProduce => records::produce(self, (name, body)).await,
+            Route::Series => series::list(self, query),
+            Route::Timeline => records::timeline(self, (name, query)).await,
+            Route::Topic => topics::one(self, name).await,
+            Route::TopicConfigs => topics::configs(self, name).await,
+            Route::TopicConfigsAlter => topics::alter(self, (name, body)).await,
+            Route::TopicDelete => topics::delete(self, (name, query)).await,
+            Route::TopicGroups => groups::of_topic(self, name).await,
+            Route::TopicMove => moves::begin(self, (name, body)).await,
+            Route::TopicMoves => moves::list(self, name).await,
+            Route::TopicMovesCancel => moves::cancel(self, name).await,
+            Route::TopicPartitions => topics::partitions(self, name).await,
+            Route::TopicProducers => topics::producers(self, name).await,
+            Route::TopicProducersAbort => topics::abort(self, (name, body)).await,
+            Route::Topics => topics::list(self, query).await,
+            Route::TopicsCreate => topics::create(self, body).await,
+            Route::Transactions => rules::transactions(self).await,
+            Route::Users => rules::users(self).await,
+            Route::WhoCan => who_can::answer(self, query).await,
         };
         Ok(Response::Json(200, value?.to_string()))
     }

@@ -3,7 +3,7 @@
 use crate::http::problem::Problem;
 use crate::node::Cluster;
 use crate::session::Session;
-use crate::state::facts::Facts;
+use crate::state::facts::{Facts, ReplicaCounts};
 use admin::reassignment::is_cordoned;
 use base::BrokerId;
 use broker::Target;
@@ -20,18 +20,6 @@ pub(crate) struct Quorum {
 
 /// The name of the metadata log in requests.
 const METADATA_TOPIC: &str = "__cluster_metadata";
-
-/// What a broker carries.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Share {
-    leads: usize,
-    follows: usize,
-    out_of_sync: usize,
-    /// Replicas that are moving away.
-    moving: usize,
-    /// Partitions that would refuse writes without it.
-    stop_refuses: usize,
-}
 
 /// `GET brokers`.
 pub(crate) async fn list<C: Cluster>(session: &Session<C>) -> Result<Value, Problem> {
@@ -68,8 +56,8 @@ pub(crate) async fn list<C: Cluster>(session: &Session<C>) -> Result<Value, Prob
     Ok(json!({ "rows": rows, "missing": load.missing, "at": load.taken_at }))
 }
 
-fn shares(image: &Image, facts: &Facts) -> BTreeMap<BrokerId, Share> {
-    let mut shares: BTreeMap<BrokerId, Share> = BTreeMap::new();
+fn shares(image: &Image, facts: &Facts) -> BTreeMap<BrokerId, ReplicaCounts> {
+    let mut shares: BTreeMap<BrokerId, ReplicaCounts> = BTreeMap::new();
     for topic in image.topics() {
         let min_isr = facts.of(&topic.name).min_isr;
         for state in &topic.partitions {

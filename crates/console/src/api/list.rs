@@ -2,7 +2,7 @@
 
 use crate::http::problem::Problem;
 use crate::http::query::Query;
-use crate::session::Missing;
+use crate::state::Missing;
 use serde_json::{Map, Value, json};
 use std::cmp::Ordering;
 

@@ -11,6 +11,7 @@ pub(crate) mod overview;
 pub(crate) mod plan;
 pub(crate) mod records;
 pub(crate) mod rules;
+pub(crate) mod series;
 pub(crate) mod settings;
 pub(crate) mod sql_jobs;
 pub(crate) mod topics;

@@ -6,7 +6,8 @@
 use super::plan::{self, Body};
 use crate::http::problem::Problem;
 use crate::node::Cluster;
-use crate::session::{Missing, Session};
+use crate::session::Session;
+use crate::state::Missing;
 use crate::state::load::Load;
 use admin::reassignment::{self, Layout, Move, Options, Plan};
 use admin::throttle::Throttle;

@@ -6,10 +6,10 @@ use crate::http::problem::Problem;
 use crate::http::query::Query;
 use crate::node::Cluster;
 use crate::session::Session;
-use crate::state::changes::{isr_bits, leader_place};
+use crate::state::facts::Layout;
 use crate::state::figures::Figures;
 use crate::state::load::Rate;
-use base::{BrokerId, Instant, Span};
+use base::{BrokerId, TopicId};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use broker::health::{Check, NodeFinding};
@@ -17,38 +17,13 @@ use broker::{CLUSTER_NAME, Operation, ResourceType};
 use cluster::{Image, Topic};
 use serde_json::{Value, json};
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
-/// Without a look for this long, it is not known since when something is wrong.
-const WATCHED_EVERY: Span = Span::from_secs(30);
 /// A disk is nearly full from this share on, in percent.
 const DISK_FULL: i64 = 90;
 /// How many findings there are at most, and how many of them are groups.
 const FINDINGS_MAX: usize = 8;
 const GROUPS_MAX: usize = 4;
-/// What stands for no replica in the picture.
-const NO_REPLICA: u16 = u16::MAX;
-
-/// Since when something is wrong, as far as pages were open at the time.
-#[derive(Debug, Default)]
-pub(crate) struct Since(Mutex<(Option<Instant>, Known)>);
-
-/// What was wrong at the last look, and since when.
-type Known = HashMap<String, Option<i64>>;
-
-impl Since {
-    /// Notes what is wrong now, and returns for each since when.
-    fn note(&self, now: base::Now, wrong: &[String]) -> Vec<Option<i64>> {
-        let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_watched = state.0.is_some_and(|last| now.mono.since(last) < WATCHED_EVERY);
-        let begun = is_watched.then_some(now.wall.0);
-        let known = std::mem::take(&mut state.1);
-        let since = |key: &String| (key.clone(), known.get(key).copied().unwrap_or(begun));
-        *state = (Some(now.mono), wrong.iter().map(since).collect());
-        wrong.iter().map(|key| state.1.get(key).copied().flatten()).collect()
-    }
-}
-
 /// Something that is wrong.
 struct Finding {
     is_bad: bool,
@@ -95,7 +70,7 @@ pub(crate) async fn health<C: Cluster>(session: &Session<C>) -> Result<Value, Pr
     findings.truncate(FINDINGS_MAX);
     let keys: Vec<String> =
         findings.iter().map(|finding| format!("{} {}", finding.kind, finding.go)).collect();
-    let since = session.shared.since.note(session.cluster.now(), &keys);
+    let since = session.shared.first_seen.note(session.cluster.now(), &keys);
     let shown = findings.iter().zip(since).map(|(finding, noted)| {
         json!({
             "level": if finding.is_bad { "bad" } else { "warn" },
@@ -329,50 +304,24 @@ fn add_partitions<C: Cluster>(
     body["isr"] = BASE64_STANDARD.encode(&layout.in_sync).into();
 }
 
-/// Where the replicas of partitions are, in the form of the picture.
-#[derive(Debug, Default)]
-pub(crate) struct Layout {
-    /// For how many replicas each partition has room.
-    width: usize,
-    replicas: Vec<u8>,
-    leaders: Vec<u8>,
-    in_sync: Vec<u8>,
+/// `GET cluster/changes`. Partitions are numbered as in the picture.
+pub(crate) fn changes<C: Cluster>(session: &Session<C>) -> String {
+    session.shared.changes.to_json(|| first_numbers(session))
 }
 
-impl Layout {
-    fn new(topics: &[&Arc<Topic>]) -> Self {
-        let all = || topics.iter().flat_map(|topic| &topic.partitions);
-        let width = all().map(|state| state.replicas.len()).max().unwrap_or(0).min(8);
-        let mut layout = Self { width, ..Self::default() };
-        for state in all() {
-            let ids = state.replicas.iter().map(|id| u16::try_from(id.0).unwrap_or(NO_REPLICA));
-            let ids = ids.chain(std::iter::repeat(NO_REPLICA)).take(width);
-            layout.replicas.extend(ids.flat_map(u16::to_le_bytes));
-            layout.leaders.push(leader_place(state));
-            layout.in_sync.push(isr_bits(state));
-        }
-        layout
+/// The number of the first partition of each topic in the picture.
+fn first_numbers<C: Cluster>(session: &Session<C>) -> HashMap<TopicId, usize> {
+    let (mut first, mut count) = (HashMap::new(), 0);
+    for topic in session.topics(&session.cluster.image()) {
+        first.insert(topic.id, count);
+        count += topic.partitions.len();
     }
+    first
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use base::{Now, Timestamp};
-
-    #[test]
-    fn a_beginning_is_known_only_if_somebody_looked() {
-        let since = Since::default();
-        let at = |second: u64| Now {
-            mono: Instant::from_nanos(second * 1_000_000_000),
-            wall: Timestamp(second.cast_signed()),
-        };
-        let wrong = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>();
-        assert_eq!(since.note(at(1), &wrong(&["a"])), [None]);
-        assert_eq!(since.note(at(5), &wrong(&["a", "b"])), [None, Some(5)]);
-        assert_eq!(since.note(at(9), &wrong(&["b"])), [Some(5)]);
-        assert_eq!(since.note(at(90), &wrong(&["b", "c"])), [Some(5), None]);
-    }
 
     #[test]
     fn loads_are_powers_of_ten() {

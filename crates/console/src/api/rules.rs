@@ -2,7 +2,8 @@
 
 use crate::http::problem::Problem;
 use crate::node::Cluster;
-use crate::session::{Missing, Session};
+use crate::session::Session;
+use crate::state::Missing;
 use broker::Target;
 use cluster::QuotaKey;
 use serde_json::{Map, Value, json};

@@ -1,11 +1,11 @@
 //! The addresses of the interface. `openapi.json` describes them for programs.
 
+use super::message::Method;
 use super::query::segments;
-use crate::Method;
 
 /// What an address returns or does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Place {
+pub(crate) enum Route {
     Access,
     BrokerDrain,
     BrokerDrainCancel,
@@ -58,60 +58,60 @@ pub(crate) enum Place {
 }
 
 /// Every address. A part in braces stands for any text.
-pub(crate) const ADDRESSES: &[(Method, &str, Place)] = &[
-    (Method::Get, "access", Place::Access),
-    (Method::Get, "access/users", Place::Users),
-    (Method::Get, "access/who-can", Place::WhoCan),
-    (Method::Get, "brokers", Place::Brokers),
-    (Method::Post, "brokers/{broker}/drain", Place::BrokerDrain),
-    (Method::Delete, "brokers/{broker}/drain", Place::BrokerDrainCancel),
-    (Method::Get, "cluster", Place::Cluster),
-    (Method::Get, "cluster/changes", Place::Changes),
-    (Method::Get, "groups", Place::Groups),
-    (Method::Get, "groups/{group}", Place::Group),
-    (Method::Delete, "groups/{group}", Place::GroupDelete),
-    (Method::Post, "groups/{group}/reset", Place::GroupReset),
-    (Method::Get, "health", Place::Health),
-    (Method::Get, "jobs", Place::Jobs),
-    (Method::Post, "jobs/{job}", Place::JobPause),
-    (Method::Delete, "jobs/{job}", Place::JobDelete),
-    (Method::Get, "links", Place::Links),
-    (Method::Post, "links", Place::LinkCreate),
-    (Method::Post, "links/{link}", Place::LinkPause),
-    (Method::Delete, "links/{link}", Place::LinkDelete),
-    (Method::Get, "logs", Place::Logs),
-    (Method::Get, "me", Place::Me),
-    (Method::Get, "mirrors", Place::Mirrors),
-    (Method::Post, "mirrors/promote", Place::MirrorsPromote),
-    (Method::Get, "openapi.json", Place::OpenApi),
-    (Method::Get, "quotas", Place::Quotas),
-    (Method::Get, "series", Place::Series),
-    (Method::Get, "topics", Place::Topics),
-    (Method::Post, "topics", Place::TopicsCreate),
-    (Method::Get, "topics/{topic}", Place::Topic),
-    (Method::Delete, "topics/{topic}", Place::TopicDelete),
-    (Method::Get, "topics/{topic}/configs", Place::TopicConfigs),
-    (Method::Post, "topics/{topic}/configs", Place::TopicConfigsAlter),
-    (Method::Get, "topics/{topic}/export", Place::Export),
-    (Method::Get, "topics/{topic}/groups", Place::TopicGroups),
-    (Method::Post, "topics/{topic}/import", Place::Import),
-    (Method::Get, "topics/{topic}/moves", Place::TopicMoves),
-    (Method::Post, "topics/{topic}/moves", Place::TopicMove),
-    (Method::Delete, "topics/{topic}/moves", Place::TopicMovesCancel),
-    (Method::Get, "topics/{topic}/partitions", Place::TopicPartitions),
-    (Method::Get, "topics/{topic}/producers", Place::TopicProducers),
-    (Method::Post, "topics/{topic}/producers/abort", Place::TopicProducersAbort),
-    (Method::Get, "topics/{topic}/records", Place::Records),
-    (Method::Post, "topics/{topic}/records", Place::RecordsProduce),
-    (Method::Get, "topics/{topic}/records/{partition}/{offset}", Place::Record),
-    (Method::Get, "topics/{topic}/records/{partition}/{offset}/readers", Place::Readers),
-    (Method::Get, "topics/{topic}/tail", Place::Tail),
-    (Method::Get, "topics/{topic}/timeline", Place::Timeline),
-    (Method::Get, "transactions", Place::Transactions),
+pub(crate) const ADDRESSES: &[(Method, &str, Route)] = &[
+    (Method::Get, "access", Route::Access),
+    (Method::Get, "access/users", Route::Users),
+    (Method::Get, "access/who-can", Route::WhoCan),
+    (Method::Get, "brokers", Route::Brokers),
+    (Method::Post, "brokers/{broker}/drain", Route::BrokerDrain),
+    (Method::Delete, "brokers/{broker}/drain", Route::BrokerDrainCancel),
+    (Method::Get, "cluster", Route::Cluster),
+    (Method::Get, "cluster/changes", Route::Changes),
+    (Method::Get, "groups", Route::Groups),
+    (Method::Get, "groups/{group}", Route::Group),
+    (Method::Delete, "groups/{group}", Route::GroupDelete),
+    (Method::Post, "groups/{group}/reset", Route::GroupReset),
+    (Method::Get, "health", Route::Health),
+    (Method::Get, "jobs", Route::Jobs),
+    (Method::Post, "jobs/{job}", Route::JobPause),
+    (Method::Delete, "jobs/{job}", Route::JobDelete),
+    (Method::Get, "links", Route::Links),
+    (Method::Post, "links", Route::LinkCreate),
+    (Method::Post, "links/{link}", Route::LinkPause),
+    (Method::Delete, "links/{link}", Route::LinkDelete),
+    (Method::Get, "logs", Route::Logs),
+    (Method::Get, "me", Route::Me),
+    (Method::Get, "mirrors", Route::Mirrors),
+    (Method::Post, "mirrors/promote", Route::MirrorsPromote),
+    (Method::Get, "openapi.json", Route::OpenApi),
+    (Method::Get, "quotas", Route::Quotas),
+    (Method::Get, "series", Route::Series),
+    (Method::Get, "topics", Route::Topics),
+    (Method::Post, "topics", Route::TopicsCreate),
+    (Method::Get, "topics/{topic}", Route::Topic),
+    (Method::Delete, "topics/{topic}", Route::TopicDelete),
+    (Method::Get, "topics/{topic}/configs", Route::TopicConfigs),
+    (Method::Post, "topics/{topic}/configs", Route::TopicConfigsAlter),
+    (Method::Get, "topics/{topic}/export", Route::Export),
+    (Method::Get, "topics/{topic}/groups", Route::TopicGroups),
+    (Method::Post, "topics/{topic}/import", Route::Import),
+    (Method::Get, "topics/{topic}/moves", Route::TopicMoves),
+    (Method::Post, "topics/{topic}/moves", Route::TopicMove),
+    (Method::Delete, "topics/{topic}/moves", Route::TopicMovesCancel),
+    (Method::Get, "topics/{topic}/partitions", Route::TopicPartitions),
+    (Method::Get, "topics/{topic}/producers", Route::TopicProducers),
+    (Method::Post, "topics/{topic}/producers/abort", Route::TopicProducersAbort),
+    (Method::Get, "topics/{topic}/records", Route::Records),
+    (Method::Post, "topics/{topic}/records", Route::RecordsProduce),
+    (Method::Get, "topics/{topic}/records/{partition}/{offset}", Route::Record),
+    (Method::Get, "topics/{topic}/records/{partition}/{offset}/readers", Route::Readers),
+    (Method::Get, "topics/{topic}/tail", Route::Tail),
+    (Method::Get, "topics/{topic}/timeline", Route::Timeline),
+    (Method::Get, "transactions", Route::Transactions),
 ];
 
 /// The address of a path, with the parts that stand in braces.
-pub(crate) fn find(method: Method, path: &str) -> Option<(Place, Vec<String>)> {
+pub(crate) fn find(method: Method, path: &str) -> Option<(Route, Vec<String>)> {
     let parts = segments(path);
     let named = |address: &str| {
         let wanted: Vec<&str> = address.split('/').collect();
@@ -123,7 +123,7 @@ pub(crate) fn find(method: Method, path: &str) -> Option<(Place, Vec<String>)> {
         fits.then(|| names().map(|(_, part)| part.clone()).collect())
     };
     let mut own = ADDRESSES.iter().filter(|(own, ..)| *own == method);
-    own.find_map(|(_, address, place)| Some((*place, named(address)?)))
+    own.find_map(|(_, address, route)| Some((*route, named(address)?)))
 }
 
 #[cfg(test)]
@@ -135,7 +135,7 @@ mod tests {
     #[test]
     fn names_are_decoded() {
         let found = find(Method::Get, "topics/a%2Fb/records/3/14");
-        assert_eq!(found, Some((Place::Record, vec!["a/b".into(), "3".into(), "14".into()])));
+        assert_eq!(found, Some((Route::Record, vec!["a/b".into(), "3".into(), "14".into()])));
         assert_eq!(find(Method::Post, "topics/a"), None);
         assert_eq!(find(Method::Get, "topics/"), None);
     }

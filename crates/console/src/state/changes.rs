@@ -1,7 +1,5 @@
 //! What has happened to brokers and partitions in the last hour, so that the overview can show the cluster as it was.
 
-use crate::node::Cluster;
-use crate::session::Session;
 use base::{BrokerId, TopicId};
 use cluster::{Image, PartitionState};
 use serde_json::json;
@@ -64,6 +62,31 @@ pub(crate) fn isr_bits(state: &PartitionState) -> u8 {
 }
 
 impl Changes {
+    /// The changes as JSON text, because a tree of JSON values for 100,000 changes would take more memory than all
+    /// the rest of the console. `first_numbers` returns the number of the first partition of each visible topic.
+    pub(crate) fn to_json(&self, first_numbers: impl FnOnce() -> HashMap<TopicId, usize>) -> String {
+        let first = LazyCell::new(first_numbers);
+        let shown = |Change { at, what }: &Change| match what {
+            What::Gone(id) => Some(json!({ "at": at, "broker": id.0, "gone": true }).to_string()),
+            What::Back(id) => Some(json!({ "at": at, "broker": id.0, "gone": false }).to_string()),
+            What::Partitions(moves) => {
+                let values = |of: fn(&Move) -> (u8, u8)| {
+                    let known = moves.iter().filter(|one| of(one).0 != of(one).1);
+                    let known = known.filter_map(|one| {
+                        let (now, before) = of(one);
+                        Some((first.get(&one.topic)? + one.partition, now, before))
+                    });
+                    serde_json::to_string(&known.collect::<Vec<_>>()).ok()
+                };
+                let (leader, isr) = (values(|one| one.leader)?, values(|one| one.isr)?);
+                let is_seen = leader != "[]" || isr != "[]";
+                is_seen.then(|| format!(r#"{{"at":{at},"leader":{leader},"isr":{isr}}}"#))
+            }
+        };
+        let state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        format!(r#"{{"changes":[{}]}}"#, state.all.iter().filter_map(shown).collect::<Vec<_>>().join(","))
+    }
+
     /// Compares the metadata with that of the last call.
     pub(crate) fn note(&self, image: Arc<Image>, at: i64) {
         let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -132,39 +155,4 @@ fn moves(old: &Image, new: &Image) -> Vec<Move> {
         }
     }
     moves
-}
-
-/// `GET cluster/changes`. Partitions are numbered as in the picture. It returns text, because a tree of JSON values for 100,000
-/// changes would take more memory than all the rest of the console.
-pub(crate) fn list<C: Cluster>(session: &Session<C>) -> String {
-    let first = LazyCell::new(|| first_numbers(session));
-    let shown = |Change { at, what }: &Change| match what {
-        What::Gone(id) => Some(json!({ "at": at, "broker": id.0, "gone": true }).to_string()),
-        What::Back(id) => Some(json!({ "at": at, "broker": id.0, "gone": false }).to_string()),
-        What::Partitions(moves) => {
-            let values = |of: fn(&Move) -> (u8, u8)| {
-                let known = moves.iter().filter(|one| of(one).0 != of(one).1);
-                let known = known.filter_map(|one| {
-                    let (now, before) = of(one);
-                    Some((first.get(&one.topic)? + one.partition, now, before))
-                });
-                serde_json::to_string(&known.collect::<Vec<_>>()).ok()
-            };
-            let (leader, isr) = (values(|one| one.leader)?, values(|one| one.isr)?);
-            let is_seen = leader != "[]" || isr != "[]";
-            is_seen.then(|| format!(r#"{{"at":{at},"leader":{leader},"isr":{isr}}}"#))
-        }
-    };
-    let state = session.shared.changes.0.lock().unwrap_or_else(PoisonError::into_inner);
-    format!(r#"{{"changes":[{}]}}"#, state.all.iter().filter_map(shown).collect::<Vec<_>>().join(","))
-}
-
-/// The number of the first partition of each topic in the picture.
-fn first_numbers<C: Cluster>(session: &Session<C>) -> HashMap<TopicId, usize> {
-    let (mut first, mut count) = (HashMap::new(), 0);
-    for topic in session.topics(&session.cluster.image()) {
-        first.insert(topic.id, count);
-        count += topic.partitions.len();
-    }
-    first
 }

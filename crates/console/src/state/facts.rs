@@ -1,13 +1,15 @@
 //! What pages show of the settings of topics and of their replicas. It is computed once for each change of the metadata.
 
-use crate::api::brokers::Share;
-use crate::api::overview::Layout;
+use super::changes::{isr_bits, leader_place};
 use base::{BrokerId, TopicId};
 use cluster::config::{ResourceKind, TopicConfig};
 use cluster::partition::MinIsr;
 use cluster::{Image, PartitionState, Topic};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, OnceLock};
+
+/// What stands for no replica in the picture.
+const NO_REPLICA: u16 = u16::MAX;
 
 /// What follows from the settings of a topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,6 +43,18 @@ impl TopicFacts {
     }
 }
 
+/// The replicas of a broker, by their state.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct ReplicaCounts {
+    pub(crate) leads: usize,
+    pub(crate) follows: usize,
+    pub(crate) out_of_sync: usize,
+    /// Replicas that are moving away.
+    pub(crate) moving: usize,
+    /// Partitions that would refuse writes without it.
+    pub(crate) stop_refuses: usize,
+}
+
 /// How many partitions of a topic are not as they should be.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Faults {
@@ -68,7 +82,7 @@ pub(crate) struct Facts {
     /// Only of topics that have some.
     faults: HashMap<TopicId, Faults>,
     /// Computed for the first page of brokers.
-    pub(crate) shares: OnceLock<BTreeMap<BrokerId, Share>>,
+    pub(crate) shares: OnceLock<BTreeMap<BrokerId, ReplicaCounts>>,
     /// Computed for the first picture of all topics.
     pub(crate) layout: OnceLock<Layout>,
 }
@@ -95,5 +109,31 @@ impl Facts {
 
     pub(crate) fn of(&self, topic: &str) -> TopicFacts {
         self.own.get(topic).copied().unwrap_or(self.common)
+    }
+}
+
+/// Where the replicas of partitions are, in the form of the picture.
+#[derive(Debug, Default)]
+pub(crate) struct Layout {
+    /// For how many replicas each partition has room.
+    pub(crate) width: usize,
+    pub(crate) replicas: Vec<u8>,
+    pub(crate) leaders: Vec<u8>,
+    pub(crate) in_sync: Vec<u8>,
+}
+
+impl Layout {
+    pub(crate) fn new(topics: &[&Arc<Topic>]) -> Self {
+        let all = || topics.iter().flat_map(|topic| &topic.partitions);
+        let width = all().map(|state| state.replicas.len()).max().unwrap_or(0).min(8);
+        let mut layout = Self { width, ..Self::default() };
+        for state in all() {
+            let ids = state.replicas.iter().map(|id| u16::try_from(id.0).unwrap_or(NO_REPLICA));
+            let ids = ids.chain(std::iter::repeat(NO_REPLICA)).take(width);
+            layout.replicas.extend(ids.flat_map(u16::to_le_bytes));
+            layout.leaders.push(leader_place(state));
+            layout.in_sync.push(isr_bits(state));
+        }
+        layout
     }
 }

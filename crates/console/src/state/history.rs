@@ -5,56 +5,38 @@
 //! are the intervals, and the less this costs. If all nodes did so, the requests would grow with the square of their number.
 //! Therefore only a few always do, and the others do while their console is used.
 
-use super::figures::Figures;
 use super::groups::Groups;
-use super::load::{Load, number};
+use super::load::{Load, PartitionSize, number};
 use super::written::Position;
-use crate::api::groups;
-use crate::http::problem::Problem;
-use crate::http::query::Query;
-use crate::node::Cluster;
-use crate::session::Session;
 use base::{BrokerId, Instant, Span, TopicId};
-use broker::{CLUSTER_NAME, Operation, ResourceType};
 use cluster::Image;
-use serde_json::{Value, json};
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Mutex, PoisonError};
 
 /// How far back it goes, and how many intervals that has at most and at least.
-const KEPT_FOR: Span = Span::from_secs(60 * 60);
+pub(crate) const KEPT_FOR: Span = Span::from_secs(60 * 60);
 const SAMPLES_MAX: usize = 120;
 const SAMPLES_MIN: usize = 12;
 /// The most memory, without what names take.
 const BYTES_MAX: usize = 11 << 20;
-/// How many groups are behind by more than the last hour and get their lag in time from their records, which are read for it.
-const LOOK_UPS_MAX: usize = 16;
-/// How many brokers always take samples: those that serve with the lowest ids.
-const SAMPLING_BROKERS: usize = 3;
-/// For how long any other broker does after a request of a page.
-const SAMPLED_AFTER_LOOK: Span = KEPT_FOR;
-/// How many values a series has without a wish, and at most; and how many series there are at most.
-const POINTS: usize = 120;
-const POINTS_MAX: usize = 1_000;
-const SERIES_MAX: usize = 1_000;
-
 /// The figures of the last hour.
 #[derive(Debug, Default)]
-pub(crate) struct History(Mutex<State>);
+pub(crate) struct History(Mutex<Samples>);
 
+/// The samples of topics, brokers and groups.
 #[derive(Debug, Default)]
-struct State {
+pub(crate) struct Samples {
     /// What the latest sample was taken from.
     latest: Option<Load>,
     /// When the samples were taken, oldest first. Series that began later have fewer values.
-    times: VecDeque<i64>,
-    topics: HashMap<TopicId, Track>,
+    pub(crate) times: VecDeque<i64>,
+    pub(crate) topics: HashMap<TopicId, Track>,
     /// Bytes written per second, by leader.
-    brokers: HashMap<BrokerId, VecDeque<f32>>,
+    pub(crate) brokers: HashMap<BrokerId, VecDeque<f32>>,
     /// When a page has asked for something last.
-    looked_at: Option<Instant>,
+    pub(crate) looked_at: Option<Instant>,
     /// By how many seconds each group was behind. Not a number if that is not known.
-    lags: HashMap<String, VecDeque<f32>>,
+    pub(crate) lags: HashMap<String, VecDeque<f32>>,
 }
 
 /// What stands for an end that is not known.
@@ -62,13 +44,13 @@ const UNKNOWN: i64 = -1;
 
 /// A topic.
 #[derive(Debug, Default)]
-struct Track {
+pub(crate) struct Track {
     /// The end of each partition at the latest sample, or [`UNKNOWN`].
     ends: Vec<i64>,
     /// By how much the ends grew: for each sample, for each partition.
     added: VecDeque<u32>,
     /// Bytes written per second.
-    written: VecDeque<f32>,
+    pub(crate) written: VecDeque<f32>,
     /// The size of a record, as far as it is known.
     record_bytes: f64,
 }
@@ -95,13 +77,7 @@ fn make_room<T>(values: &mut VecDeque<T>, more: usize, most: usize) {
 
 impl Track {
     /// Adds a sample, and returns the bytes that were written to each partition.
-    fn add(
-        &mut self,
-        sizes: &[crate::state::load::PartitionSize],
-        grown: &[Option<i64>],
-        seconds: f64,
-        kept: usize,
-    ) -> Vec<f64> {
+    fn add(&mut self, sizes: &[PartitionSize], grown: &[Option<i64>], seconds: f64, kept: usize) -> Vec<f64> {
         if self.ends.len() != sizes.len() {
             *self = Self { ends: vec![UNKNOWN; sizes.len()], ..Self::default() };
         }
@@ -157,7 +133,7 @@ impl Track {
     }
 }
 
-impl State {
+impl Samples {
     fn written_at(&self, (topic, partition, offset): Position, load: &Load) -> Option<i64> {
         let index = usize::try_from(partition).ok()?;
         let latest = (load.partition(topic, index).end?, load.taken_at);
@@ -165,7 +141,7 @@ impl State {
     }
 
     /// Adds a sample, and returns how many there are in an hour.
-    fn add(&mut self, at: i64, image: &Image, load: &Load, groups: &Groups) -> usize {
+    pub(crate) fn add(&mut self, at: i64, image: &Image, load: &Load, groups: &Groups) -> usize {
         let partitions = image.topics().map(|topic| topic.partitions.len()).sum();
         let kept = samples(partitions, image.topics().count() + groups.all.len());
         let seconds = self.times.back().map_or(1.0, |last| number((at - last).max(1)) / 1_000.0);
@@ -199,7 +175,7 @@ impl State {
         kept
     }
 
-    fn add_lags(&mut self, lags: Vec<(&str, f64)>) {
+    pub(crate) fn add_lags(&mut self, lags: Vec<(&str, f64)>) {
         let kept = self.times.len();
         // Each group has a value for each sample since it was seen first. One that is missing in the latest is gone.
         let mut old = std::mem::take(&mut self.lags);
@@ -211,7 +187,12 @@ impl State {
     }
 
     /// The values of a series at equal intervals. A value is the mean since the one before.
-    fn spread(&self, values: &VecDeque<f32>, (from, to): (i64, i64), points: usize) -> Vec<Option<f64>> {
+    pub(crate) fn spread(
+        &self,
+        values: &VecDeque<f32>,
+        (from, to): (i64, i64),
+        points: usize,
+    ) -> Vec<Option<f64>> {
         let missing = self.times.len() - values.len().min(self.times.len());
         let steps = i64::try_from(points.max(2) - 1).unwrap_or(1);
         let value = |step: i64| {
@@ -233,7 +214,7 @@ impl State {
 }
 
 impl History {
-    fn lock(&self) -> std::sync::MutexGuard<'_, State> {
+    pub(crate) fn lock(&self) -> std::sync::MutexGuard<'_, Samples> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -246,7 +227,7 @@ impl History {
     pub(crate) fn forget(&self) {
         let mut state = self.lock();
         if state.latest.is_some() {
-            *state = State::default();
+            *state = Samples::default();
         }
     }
 
@@ -258,103 +239,8 @@ impl History {
     }
 }
 
-impl<C: Cluster> Session<C> {
-    /// Whether this node takes samples now.
-    pub(crate) fn is_sampling(&self) -> bool {
-        let image = self.cluster.image();
-        let mut always = image.brokers().filter(|broker| !broker.fenced).take(SAMPLING_BROKERS);
-        let looked_at = self.shared.history.lock().looked_at;
-        let is_used = |at| self.cluster.now().mono.since(at) < SAMPLED_AFTER_LOOK;
-        always.any(|broker| broker.id == self.cluster.node()) || looked_at.is_some_and(is_used)
-    }
-
-    /// Takes a sample, and returns how long to wait for the next one.
-    pub(crate) async fn sample(&self) -> Span {
-        let history = &self.shared.history;
-        let Figures { load, groups } = self.renew_figures().await;
-        let (image, now) = (self.cluster.image(), load.taken_at);
-        let kept = history.lock().add(now, &image, &load, &groups);
-        let behind: Vec<Option<Position>> =
-            groups.all.iter().map(|group| groups::behind(group, &image, &load).into_iter().next()).collect();
-        let known: Vec<Position> = behind.iter().flatten().copied().collect();
-        let mut times = history.written_at(&known, &load);
-        let older = known.into_iter().filter(|position| !times.contains_key(position)).take(LOOK_UPS_MAX);
-        times.extend(self.written_at(&image, older.collect()).await);
-        let lag = |position: &Option<Position>| match position {
-            Some(position) => {
-                times.get(position).map_or(f64::NAN, |time| number((now - time).max(0)) / 1_000.0)
-            }
-            None => 0.0,
-        };
-        let lags = groups.all.iter().zip(&behind).map(|(group, position)| (group.id.as_str(), lag(position)));
-        history.lock().add_lags(lags.collect());
-        Span::from_millis(KEPT_FOR.as_millis() / u64::try_from(kept).unwrap_or(1))
-    }
-}
-
-/// `GET series`.
-pub(crate) fn series<C: Cluster>(session: &Session<C>, query: &Query) -> Result<Value, Problem> {
-    let now = session.cluster.now().wall.0;
-    let to = query.number("to")?.unwrap_or(now).min(now);
-    let hour = i64::try_from(KEPT_FOR.as_millis()).unwrap_or(i64::MAX);
-    let from = query.number("from")?.unwrap_or(to - hour).clamp(to - hour, to - 1);
-    let points = query.number("points")?.unwrap_or(POINTS).clamp(2, POINTS_MAX);
-    let state = session.shared.history.lock();
-    let mut found = Vec::new();
-    // The names are encoded for themselves, because they may have commas.
-    for of in query.list("of") {
-        for name in query.list("name") {
-            if found.len() >= SERIES_MAX {
-                return Err(Problem::invalid(format!("There may be {SERIES_MAX} series in a request")));
-            }
-            if let Some(values) = values(session, &state, (&of, &name)) {
-                let values = state.spread(&values, (from, to), points);
-                found.push(json!({ "of": of, "name": name, "values": values }));
-            }
-        }
-    }
-    Ok(json!({ "from": from, "to": to, "series": found }))
-}
-
-/// The values of a series. `None` if there is none, or the user may not see it.
-fn values<C: Cluster>(
-    session: &Session<C>,
-    state: &State,
-    (of, name): (&str, &str),
-) -> Option<VecDeque<f32>> {
-    let image = session.cluster.image();
-    let (kind, what) = of.split_once(':').unwrap_or((of, ""));
-    match (kind, name) {
-        ("topic", "in") if session.may(Operation::Describe, ResourceType::Topic, what) => {
-            Some(state.topics.get(&image.topic(what)?.id)?.written.clone())
-        }
-        ("group", "lag") if session.may(Operation::Describe, ResourceType::Group, what) => {
-            state.lags.get(what).cloned()
-        }
-        ("broker", "in") if session.may(Operation::Describe, ResourceType::Cluster, CLUSTER_NAME) => {
-            state.brokers.get(&BrokerId(what.parse().ok()?)).cloned()
-        }
-        ("cluster", "in") => {
-            let topics = session.topics(&image);
-            let topics = topics.iter().filter_map(|topic| state.topics.get(&topic.id));
-            Some(merge(topics.map(|track| &track.written), state.times.len(), |a, b| a + b))
-        }
-        ("cluster", "lag") => {
-            let groups = session.shared.figures.any()?.groups;
-            let groups: Vec<&str> =
-                groups.all.iter().filter(|group| !group.is_empty()).map(|group| group.id.as_str()).collect();
-            let allowed =
-                session.cluster.allows(&session.caller, Operation::Describe, ResourceType::Group, &groups);
-            let groups = groups.iter().zip(allowed).filter(|(_, is_allowed)| *is_allowed);
-            let lags = groups.filter_map(|(group, _)| state.lags.get(*group));
-            Some(merge(lags, state.times.len(), f32::max))
-        }
-        _ => None,
-    }
-}
-
 /// Several series as one. Shorter ones began later.
-fn merge<'a>(
+pub(crate) fn merge<'a>(
     all: impl Iterator<Item = &'a VecDeque<f32>>,
     length: usize,
     add: impl Fn(f32, f32) -> f32,
@@ -373,7 +259,6 @@ fn merge<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::load::PartitionSize;
 
     fn sizes(ends: &[i64]) -> Vec<PartitionSize> {
         ends.iter().map(|end| PartitionSize { end: Some(*end), bytes: None }).collect()
@@ -415,9 +300,10 @@ mod tests {
 
     #[test]
     fn a_series_is_spread_over_the_time_that_is_shown() {
-        let mut state = State { times: VecDeque::from([10, 20, 30, 40]), ..State::default() };
-        let spread =
-            |state: &State, range, points| state.spread(&VecDeque::from([1.0, 3.0, f32::NAN]), range, points);
+        let mut state = Samples { times: VecDeque::from([10, 20, 30, 40]), ..Samples::default() };
+        let spread = |state: &Samples, range, points| {
+            state.spread(&VecDeque::from([1.0, 3.0, f32::NAN]), range, points)
+        };
         // The series began at the second sample.
         assert_eq!(spread(&state, (10, 40), 4), [None, Some(1.0), Some(3.0), None]);
         assert_eq!(spread(&state, (0, 40), 3), [None, Some(1.0), Some(3.0)]);

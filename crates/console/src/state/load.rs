@@ -1,21 +1,17 @@
 //! Offsets, sizes and rates of all partitions.
 
-use crate::node::Cluster;
-use crate::session::{Missing, Session};
-use admin::lag::offset_requests;
-use base::{BrokerId, Instant, PartitionIndex, Span, TopicId};
+use super::Missing;
+use base::{BrokerId, Instant, Now, PartitionIndex, Span, TopicId};
 use cluster::Topic;
 use cluster::tier::{Field as _, TierUsage};
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
 use std::sync::Arc;
-use wire::describe_log_dirs::{DescribeLogDirsRequest, DescribeLogDirsResponse};
-use wire::list_offsets::{ListOffsetsRequest, ListOffsetsResponse};
+use wire::describe_log_dirs::DescribeLogDirsResponse;
+use wire::list_offsets::ListOffsetsResponse;
 
 /// Over how long rates are taken at least.
 const RATE_SPAN: Span = Span::from_secs(5);
-/// For how many topics per broker the ends are requested at a time. A reactor serves no producer while it handles a request.
-const TOPICS_AT_ONCE: usize = 100;
 /// The timestamp in ListOffsets for the end of a log.
 pub(crate) const LATEST: i64 = -1;
 /// The one for its start.
@@ -210,69 +206,17 @@ pub(crate) fn seconds(span: Span) -> f64 {
     (span.as_millis() as f64 / 1_000.0).max(0.001)
 }
 
-impl<C: Cluster> Session<C> {
-    /// The offsets of the first records at or after a time. It is -1 where there is none.
-    pub(crate) async fn offsets_at(
-        &self,
-        partitions: &[(Arc<Topic>, i32)],
-        timestamp: i64,
-        missing: &mut Missing,
-    ) -> Offsets {
-        let wanted = partitions
-            .iter()
-            .filter_map(|(topic, partition)| Some((&**topic, usize::try_from(*partition).ok()?, timestamp)));
-        let answers = self.read_all(offset_requests(wanted), missing).await;
-        let ids: HashMap<&str, TopicId> =
-            partitions.iter().map(|(topic, _)| (&*topic.name, topic.id)).collect();
-        let mut offsets = Offsets::new();
-        for topic in answers.into_iter().flat_map(|(_, response)| response.topics) {
-            let Some(id) = ids.get(&*topic.name) else { continue };
-            let known = topic.partitions.iter().filter(|partition| partition.error_code == 0);
-            offsets.extend(known.map(|partition| ((*id, partition.partition_index), partition.offset)));
-        }
-        offsets
-    }
-
-    /// Asks all brokers. Rates are taken since `earlier`.
-    pub(crate) async fn measure(&self, earlier: Option<Arc<Load>>) -> Load {
-        let image = self.cluster.image();
-        let topics: Vec<&Arc<Topic>> = image.topics().collect();
-        let brokers: Vec<BrokerId> =
-            image.brokers().filter(|broker| !broker.fenced).map(|broker| broker.id).collect();
-        let (mut draft, mut missing, mut disks) = (Draft::new(&topics), Missing::new(), BTreeMap::new());
-        for some in topics.chunks(TOPICS_AT_ONCE * brokers.len().max(1)) {
-            for (_, response) in self.read_all(end_requests(some), &mut missing).await {
-                draft.add_ends(&response);
-            }
-        }
-        // One broker at a time, because each response lists all of its replicas.
-        let mut without_rates = brokers.len();
-        for id in brokers {
-            let tier_usage = Some(bytes::Bytes::new());
-            let request =
-                DescribeLogDirsRequest { topics: None, read_rate: 0, tier_usage, ..Default::default() };
-            for (_, response) in self.read_all(vec![(id, request)], &mut missing).await {
-                disks.extend(disk(&response).map(|disk| (id, disk)));
-                draft.add_sizes(id, &response);
-                without_rates -= usize::from(response.read_rate >= 0);
-            }
-        }
-        let read = (without_rates == 0).then(|| Arc::new(std::mem::take(&mut draft.read)));
-        let now = Arc::new(draft.finish(self.cluster.now().mono, earlier.as_deref()));
-        let earlier = match earlier.map(|load| load.earlier.clone()) {
-            Some([_, newer]) if now.at.since(newer.at) >= RATE_SPAN => [newer, now.clone()],
-            Some(earlier) => earlier,
-            None => [now.clone(), now.clone()],
-        };
-        let taken_at = self.cluster.now().wall.0;
-        let load =
-            Load { has_sizes: true, now, earlier, taken_at, missing, disks, written: BTreeMap::new(), read };
-        Load { written: load.by_leader(&topics), ..load }
-    }
+/// The results of a round of requests, apart from those about partitions.
+pub(crate) struct Measurement {
+    pub(crate) at: Now,
+    pub(crate) missing: Missing,
+    pub(crate) disks: BTreeMap<BrokerId, (i64, i64)>,
+    /// Whether all brokers have reported their read rates.
+    pub(crate) has_read_rates: bool,
 }
 
 /// A snapshot to which responses are still added.
-struct Draft<'a> {
+pub(crate) struct Draft<'a> {
     /// By name.
     topics: &'a [&'a Arc<Topic>],
     /// Where the partitions of each of them are.
@@ -285,7 +229,7 @@ struct Draft<'a> {
 }
 
 impl<'a> Draft<'a> {
-    fn new(topics: &'a [&'a Arc<Topic>]) -> Self {
+    pub(crate) fn new(topics: &'a [&'a Arc<Topic>]) -> Self {
         let mut count = 0;
         let range = |topic: &&Arc<Topic>| {
             let first = count;
@@ -303,7 +247,7 @@ impl<'a> Draft<'a> {
         }
     }
 
-    fn add_ends(&mut self, response: &ListOffsetsResponse) {
+    pub(crate) fn add_ends(&mut self, response: &ListOffsetsResponse) {
         for topic in &response.topics {
             let Some(place) = self.find(&topic.name) else { continue };
             for partition in topic.partitions.iter().filter(|partition| partition.error_code == 0) {
@@ -314,7 +258,7 @@ impl<'a> Draft<'a> {
         }
     }
 
-    fn add_sizes(&mut self, broker: BrokerId, response: &DescribeLogDirsResponse) {
+    pub(crate) fn add_sizes(&mut self, broker: BrokerId, response: &DescribeLogDirsResponse) {
         for topic in response.results.iter().flat_map(|directory| &directory.topics) {
             let Some(place) = self.find(&topic.name) else { continue };
             for partition in topic.partitions.iter().filter(|partition| !partition.is_future_key) {
@@ -334,7 +278,23 @@ impl<'a> Draft<'a> {
         }
     }
 
-    fn finish(self, at: Instant, earlier: Option<&Load>) -> Snapshot {
+    /// Rates are taken since `earlier`.
+    pub(crate) fn finish(mut self, measurement: Measurement, earlier: Option<&Load>) -> Load {
+        let Measurement { at, missing, disks, has_read_rates } = measurement;
+        let (topics, taken_at) = (self.topics, at.wall.0);
+        let read = has_read_rates.then(|| Arc::new(std::mem::take(&mut self.read)));
+        let now = Arc::new(self.into_snapshot(at.mono, earlier));
+        let earlier = match earlier.map(|load| load.earlier.clone()) {
+            Some([_, newer]) if now.at.since(newer.at) >= RATE_SPAN => [newer, now.clone()],
+            Some(earlier) => earlier,
+            None => [now.clone(), now.clone()],
+        };
+        let load =
+            Load { has_sizes: true, now, earlier, taken_at, missing, disks, written: BTreeMap::new(), read };
+        Load { written: load.by_leader(topics), ..load }
+    }
+
+    fn into_snapshot(self, at: Instant, earlier: Option<&Load>) -> Snapshot {
         let ranges = || self.topics.iter().map(|topic| topic.id).zip(self.ranges.iter().cloned());
         let known = earlier.map(|load| &load.now.topics).filter(|known| {
             known.len() == self.topics.len() && ranges().all(|(id, range)| known.get(&id) == Some(&range))
@@ -358,19 +318,4 @@ impl<'a> Draft<'a> {
         self.next = found + 1;
         Some(found)
     }
-}
-
-/// Questions to the leaders for the ends of their partitions.
-fn end_requests(topics: &[&Arc<Topic>]) -> Vec<(BrokerId, ListOffsetsRequest)> {
-    offset_requests(topics.iter().flat_map(|topic| {
-        let indexes = 0..topic.partitions.len();
-        indexes.map(move |index| (&***topic, index, LATEST))
-    }))
-}
-
-/// The used and all bytes of a broker's disks.
-fn disk(response: &DescribeLogDirsResponse) -> Option<(i64, i64)> {
-    let known = response.results.iter().filter(|directory| directory.total_bytes > 0);
-    let both = known.map(|directory| (directory.total_bytes - directory.usable_bytes, directory.total_bytes));
-    both.reduce(|sum, disk| (sum.0 + disk.0, sum.1 + disk.1))
 }

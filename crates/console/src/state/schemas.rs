@@ -1,10 +1,7 @@
 //! Schemas that records name: clients write the id of one before the data, or its hash into a header. The schema registry
 //! is asked as the user, and its responses are kept for a moment.
 
-use crate::http::query::encode;
-use crate::node::Cluster;
-use crate::session::{Session, User};
-use crate::tasks;
+use super::User;
 use base::{Instant, Span};
 use formats::schema_id::{self, ID_FOLLOWS, SchemaRef, split};
 use schema_registry::parsed::Parsed;
@@ -24,8 +21,7 @@ const KEPT_MAX: usize = 1_000;
 const KEPT_BYTES_MAX: usize = 8 << 20;
 /// How many schemas one search looks up. Records may name any number.
 const LOOK_UPS_MAX: usize = 200;
-/// How many are looked up at a time.
-const AT_ONCE: usize = 16;
+
 /// A registered schema.
 #[derive(Debug)]
 pub(crate) struct Schema {
@@ -42,7 +38,7 @@ pub(crate) type Found = Result<Arc<Schema>, String>;
 
 /// The schemas that users needed lately.
 #[derive(Debug, Default)]
-pub(crate) struct Kept(Mutex<HashMap<(User, SchemaRef), (Instant, Found)>>);
+pub(crate) struct SchemaCache(Mutex<HashMap<(User, SchemaRef), (Instant, Found)>>);
 
 /// The schemas of the records of one response.
 #[derive(Debug, Default)]
@@ -117,6 +113,17 @@ impl Schemas {
         }
     }
 
+    /// The schemas to look up next.
+    pub(crate) fn take_missing(&mut self) -> Vec<SchemaRef> {
+        std::mem::take(&mut self.missing).into_iter().collect()
+    }
+
+    /// Adds the result of a lookup.
+    pub(crate) fn add(&mut self, schema: SchemaRef, found: Found) {
+        self.looked_up += 1;
+        self.found.insert(schema, found);
+    }
+
     /// Whether all schemas that were needed so far are there.
     pub(crate) fn is_complete(&self) -> bool {
         self.missing.is_empty()
@@ -124,7 +131,7 @@ impl Schemas {
 }
 
 impl Schema {
-    fn new(id: i32, resolved: &Value, places: &Value) -> Found {
+    pub(crate) fn new(id: i32, resolved: &Value, places: &Value) -> Found {
         let text = |value: &Value, name: &str| value[name].as_str().unwrap_or_default().to_owned();
         let schema_type = serde_json::from_value::<SchemaType>(resolved["schemaType"].clone());
         let schema_type = schema_type.map_err(|error| error.to_string())?;
@@ -160,13 +167,13 @@ impl Schema {
     }
 }
 
-impl Kept {
-    fn get(&self, key: &(User, SchemaRef), now: Instant) -> Option<Found> {
+impl SchemaCache {
+    pub(crate) fn get(&self, key: &(User, SchemaRef), now: Instant) -> Option<Found> {
         let kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         kept.get(key).filter(|(until, _)| now < *until).map(|(_, found)| found.clone())
     }
 
-    fn add(&self, key: (User, SchemaRef), found: Found, now: Instant) {
+    pub(crate) fn add(&self, key: (User, SchemaRef), found: Found, now: Instant) {
         let until = now + if found.is_ok() { KEPT_FOR } else { FAILURE_KEPT_FOR };
         let size = |(_, found): &(Instant, Found)| found.as_ref().map_or(0, |schema| schema.bytes);
         let mut kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -175,72 +182,6 @@ impl Kept {
             kept.clear();
         }
         kept.insert(key, (until, found));
-    }
-}
-
-impl<C: Cluster> Session<C> {
-    /// Looks up the schemas that records have named.
-    pub(crate) async fn find_schemas(&self, schemas: &mut Schemas) {
-        let wanted: Vec<SchemaRef> = std::mem::take(&mut schemas.missing).into_iter().collect();
-        for some in wanted.chunks(AT_ONCE) {
-            let look_up = |schema: &SchemaRef| {
-                let schema = *schema;
-                Box::pin(async move { (schema, self.schema(schema).await) }) as tasks::Boxed<'_, _>
-            };
-            for (schema, found) in tasks::all(some.iter().map(look_up).collect()).await {
-                schemas.looked_up += 1;
-                schemas.found.insert(schema, found);
-            }
-        }
-    }
-
-    async fn schema(&self, schema: SchemaRef) -> Found {
-        let key = (self.user(), schema);
-        if let Some(found) = self.shared.schemas.get(&key, self.cluster.now().mono) {
-            return found;
-        }
-        let found = self.ask_for_schema(schema).await;
-        let found = found.map_err(|why| format!("It has the schema {schema}, which cannot be used: {why}"));
-        self.shared.schemas.add(key, found.clone(), self.cluster.now().mono);
-        found
-    }
-
-    async fn ask_for_schema(&self, schema: SchemaRef) -> Found {
-        let (context, id) = match schema {
-            SchemaRef::Id(id) => (String::new(), id),
-            SchemaRef::Guid(guid) => {
-                let ids = self.registry(format!("/schemas/guids/{guid}/ids")).await?;
-                let id = ids[0]["id"].as_i64().and_then(|id| i32::try_from(id).ok());
-                let context = encode(ids[0]["context"].as_str().unwrap_or_default());
-                (format!("/contexts/{context}"), id.ok_or("it is not registered")?)
-            }
-        };
-        let resolved = self.registry(format!("{context}/schemas/ids/{id}/resolved")).await?;
-        let places = self.registry(format!("{context}/schemas/ids/{id}/versions")).await?;
-        Schema::new(id, &resolved, &places)
-    }
-
-    async fn registry(&self, path: String) -> Result<Value, String> {
-        let body = self.cluster.registry(&self.caller, path).await?;
-        serde_json::from_str(&body).map_err(|error| error.to_string())
-    }
-
-    /// Encodes a value with a schema: that of an id, or the latest of a subject.
-    pub(crate) async fn encode(&self, wanted: &Value, json: &[u8]) -> Result<Vec<u8>, String> {
-        self.find_schema(wanted).await?.encode(json)
-    }
-
-    /// The schema of an id, or the latest of a subject.
-    pub(crate) async fn find_schema(&self, wanted: &Value) -> Found {
-        let id = match wanted.as_str() {
-            Some(subject) => {
-                let subject = encode(subject);
-                self.registry(format!("/subjects/{subject}/versions/latest")).await?["id"].as_i64()
-            }
-            None => wanted.as_i64(),
-        };
-        let id = id.and_then(|id| i32::try_from(id).ok()).ok_or("expected a subject or an id")?;
-        self.schema(SchemaRef::Id(id)).await
     }
 }
 

@@ -21,7 +21,7 @@ const CYCLES: &[(&str, usize)] = &[
     ("client", 7),
     ("cluster", 10),
     ("codec", 2),
-    ("console", 20),
+    ("console", 2),
     ("dataflow", 2),
     ("formats", 3),
     ("kernels", 2),

@@ -10,20 +10,18 @@ use super::list::{self, Row};
 use crate::http::problem::Problem;
 use crate::http::query::Query;
 use crate::node::Cluster;
-use crate::session::{Missing, Session};
+use crate::session::Session;
+use crate::state::Missing;
 use crate::state::facts::Facts;
 use crate::state::figures::Figures;
-use crate::state::groups::{Committed, Group};
-use crate::state::load::{Load, add, number};
+use crate::state::groups::{Committed, Group, behind};
+use crate::state::load::{Load, number};
 use crate::state::trend::Trend;
 use crate::state::written::Position;
 use cluster::Image;
 use serde_json::{Value, json};
 use std::collections::HashMap;
 use std::sync::Arc;
-
-/// How many partitions of a group its lag in time is taken from. Those with the most unread records come first.
-const TIMED_PARTITIONS: usize = 4;
 
 /// More than any lag.
 const LAG_MAX: f64 = 1e15;
@@ -93,50 +91,9 @@ impl<C: Cluster> Session<C> {
     }
 }
 
-/// Committed offsets by topic. Looking up the topic of each offset would take most of the time of a page.
-pub(crate) fn by_their_topics(offsets: &[Committed]) -> impl Iterator<Item = (&Arc<str>, &[Committed])> {
-    let of_topics = offsets.chunk_by(|a, b| Arc::ptr_eq(&a.topic, &b.topic) || a.topic == b.topic);
-    of_topics.filter_map(|of_topic| Some((&of_topic.first()?.topic, of_topic)))
-}
-
-/// The unread records at each committed offset.
-pub(crate) fn lags(image: &Image, load: &Load, offsets: &[Committed]) -> Vec<i64> {
-    let mut lags = Vec::with_capacity(offsets.len());
-    for (name, offsets) in by_their_topics(offsets) {
-        let id = image.topic(name).map(|topic| topic.id);
-        lags.extend(offsets.iter().map(|at| id.and_then(|id| at.lag(id, load)).unwrap_or(0)));
-    }
-    lags
-}
-
-/// How many records per second are written to the partitions that a group reads.
-pub(crate) fn written(image: &Image, load: &Load, offsets: &[Committed]) -> Option<f64> {
-    let mut sum = None;
-    for (name, offsets) in by_their_topics(offsets) {
-        let Some(topic) = image.topic(name) else { continue };
-        let rates: Vec<_> = load.rates(topic).collect();
-        let rate = |at: &Committed| rates.get(usize::try_from(at.partition).ok()?)?.records;
-        sum = offsets.iter().map(rate).fold(sum, add);
-    }
-    sum
-}
-
 /// The records that a group has not read in a partition.
 fn lag(image: &Image, load: &Load, at: &Committed) -> Option<i64> {
     at.lag(image.topic(&at.topic)?.id, load)
-}
-
-/// The next records of the partitions in which a group is behind most.
-pub(crate) fn behind(group: &Group, image: &Image, load: &Load) -> Vec<Position> {
-    let mut partitions: Vec<(i64, Position)> = Vec::new();
-    for (name, offsets) in by_their_topics(&group.offsets) {
-        let Some(id) = image.topic(name).map(|topic| topic.id) else { continue };
-        let behind =
-            |at: &Committed| Some((at.lag(id, load).filter(|lag| *lag > 0)?, (id, at.partition, at.offset)));
-        partitions.extend(offsets.iter().filter_map(behind));
-    }
-    partitions.sort_unstable_by_key(|(lag, _)| std::cmp::Reverse(*lag));
-    partitions.into_iter().take(TIMED_PARTITIONS).map(|(_, position)| position).collect()
 }
 
 /// By how many milliseconds a group is behind. `None` if that is not known.

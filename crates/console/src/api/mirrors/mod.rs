@@ -15,8 +15,10 @@ use super::list::{self, Row};
 use crate::http::problem::Problem;
 use crate::http::query::Query;
 use crate::node::Cluster;
-use crate::session::{Missing, Session};
+use crate::session::Session;
+use crate::state::Missing;
 use crate::state::load::number;
+use crate::state::mirrors::Mirrors;
 use broker::{CLUSTER_NAME, Operation, ResourceType};
 use cluster::Image;
 use cluster::config::{Mirroring, ResourceKind};
@@ -25,14 +27,6 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use wire::describe_mirror_links::DescribeMirrorLinksRequest;
-
-/// What all brokers together report.
-#[derive(Debug, Default)]
-pub(crate) struct Mirrors {
-    status: Status,
-    missing: Missing,
-    taken_at: i64,
-}
 
 impl<C: Cluster> Session<C> {
     /// How far the copies are.

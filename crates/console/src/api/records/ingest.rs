@@ -3,11 +3,11 @@
 use super::batches::{Attempt, Batch, WrongLines, add, write};
 use super::idempotency::{Claim, Digest, IdempotencyKeys, Layout, Producer};
 use super::produce::partition_of;
+use crate::http::message::{IngestRequest, Response};
 use crate::http::problem::Problem;
 use crate::http::query::Query;
 use crate::node::Cluster;
 use crate::session::Session;
-use crate::{IngestRequest, Response};
 use cluster::Topic;
 use formats::files::FileRecord;
 use formats::json_text::JsonText;

@@ -3,7 +3,8 @@
 use crate::http::problem::Problem;
 use crate::http::query::Query;
 use crate::node::Cluster;
-use crate::session::{Missing, Session};
+use crate::session::Session;
+use crate::state::Missing;
 use crate::state::load::{EARLIEST, LATEST, Offsets};
 use crate::tasks;
 use cluster::Topic;

@@ -3,7 +3,8 @@
 use crate::api::plan::{self, Body, Empty};
 use crate::http::problem::Problem;
 use crate::node::Cluster;
-use crate::session::{Missing, Session};
+use crate::session::Session;
+use crate::state::Missing;
 use admin::transactions::Plan;
 use broker::{CLUSTER_NAME, Caller, Operation, ResourceType};
 use client::{ActiveProducer, OpenTransaction, ProducerListing};

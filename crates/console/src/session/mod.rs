@@ -1,24 +1,31 @@
 //! A request's user, and what all handlers need: Kafka requests, rights, and the answers that pages share.
 
-use crate::api::mirrors::Mirrors;
-use crate::api::overview::Since;
+mod figures;
+mod groups;
+mod history;
+mod load;
+mod schemas;
+mod written;
+
 use crate::http::problem::Problem;
 use crate::node::Cluster;
 use crate::state::changes::Changes;
 use crate::state::facts::{Facts, TopicFacts};
 use crate::state::figures::LatestFigures;
+use crate::state::findings::FirstSeen;
 use crate::state::history::History;
 use crate::state::kept::Kept;
+use crate::state::mirrors::Mirrors;
 use crate::state::responses::Responses;
-use crate::state::schemas;
+use crate::state::schemas::SchemaCache;
 use crate::state::written::WrittenAt;
+use crate::state::{Missing, User};
 use crate::tasks;
 use base::{BrokerId, Instant, Span};
 use broker::{Caller, GatewayError, Operation, ResourceType, Target};
 use client::{Admin, Transport as _};
 use cluster::{Image, Topic};
-use std::collections::{BTreeSet, HashMap};
-use std::net::IpAddr;
+use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::Semaphore;
 use wire::{ErrorCode, Request};
@@ -39,9 +46,6 @@ const SEARCHES_MAX: usize = 4;
 /// How many live views there are at a time.
 const TAILS_MAX: usize = 32;
 
-/// What pages of the same user share. Rights may depend on the address.
-pub(crate) type User = (String, IpAddr);
-
 /// The state of the console on this node. All of it can be requested again.
 #[derive(Debug)]
 pub(crate) struct Shared {
@@ -53,8 +57,8 @@ pub(crate) struct Shared {
     silent: Mutex<HashMap<BrokerId, Instant>>,
     pub(crate) facts: Mutex<Option<Arc<Facts>>>,
     pub(crate) written: WrittenAt,
-    pub(crate) schemas: schemas::Kept,
-    pub(crate) since: Since,
+    pub(crate) schemas: SchemaCache,
+    pub(crate) first_seen: FirstSeen,
     pub(crate) searches: Arc<Semaphore>,
     pub(crate) tails: Arc<Semaphore>,
 }
@@ -70,8 +74,8 @@ impl Default for Shared {
             silent: Mutex::default(),
             facts: Mutex::default(),
             written: WrittenAt::default(),
-            schemas: schemas::Kept::default(),
-            since: Since::default(),
+            schemas: SchemaCache::default(),
+            first_seen: FirstSeen::default(),
             searches: Arc::new(Semaphore::new(SEARCHES_MAX)),
             tails: Arc::new(Semaphore::new(TAILS_MAX)),
         }
@@ -86,9 +90,6 @@ pub(crate) struct Session<C> {
     pub(crate) shared: Arc<Shared>,
     pub(crate) is_read_only: bool,
 }
-
-/// Brokers that have not answered, by id.
-pub(crate) type Missing = BTreeSet<i32>;
 
 impl<C: Cluster> Session<C> {
     /// An admin client with the user's permissions, for changes.
