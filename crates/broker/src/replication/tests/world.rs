@@ -118,8 +118,6 @@ impl World {
         let config = NodeConfig::resolve(&Layers { broker: &none, cluster: &none, fixed: &fixed }).unwrap();
         let cluster_id = self.image.cluster_id.to_string();
         let directory_id = Uuid::random([u8::try_from(at).unwrap() + 1; 16]);
-        let directory = "data".into();
-        let authorizer = Arc::new(crate::AllowAll);
         let secret = auth::NodeSecret::new([1; 32]);
         let quotas = config.quotas.clone();
         let settings = Arc::new(NodeSettings {
@@ -129,8 +127,8 @@ impl World {
             fixed,
             cluster_id,
             directory_id,
-            directory,
-            authorizer,
+            directory: "data".into(),
+            authorizer: Arc::new(crate::AllowAll),
             secret,
             audit: Arc::new(crate::node::audit::NoAudit),
             tokens: Arc::new(auth::sasl::NoTokens),
