@@ -266,7 +266,7 @@ fn start(
     let stored = RaftStore::open(&dir, (cluster_id, directory_id), boot.seed, now);
     let stored = stored.map_err(BootError::Metadata)?;
     let peer_address = boot.peer_address()?;
-    let is_migrating = stored.level().is_some_and(|level| level < cluster::PREVIOUS_LEVEL);
+    let is_migrating = stored.needs_migration();
     let node =
         Arc::new(Node { is_migrating, ..node_of(boot.clone(), (cluster_name, directory_id), authorizer) });
     let identity = Identity {

@@ -138,6 +138,8 @@ ottla storage dump /var/lib/ottla orders-0 --from 1200
 ottla storage repair /var/lib/ottla --dry-run
 ottla storage import /mnt/kafka-1 /mnt/kafka-2 --dry-run
 ottla storage import /mnt/snapshot/orders-0 /mnt/snapshot/orders-1 --config retention.ms=-1
+ottla storage gc s3://bucket/prod
+ottla storage gc s3://bucket/prod --apply
 ottla backup create /backups/prod --keep 14
 ottla backup list /backups/prod
 ottla backup verify /backups/prod

@@ -14,6 +14,18 @@ const OWN: &[&str] = &[
     ", successor: -1",
     ", peer_listener: \"\"",
     ", mirror_link: None",
+    ", unverified_brokers: None, load: None, traffic: None",
+    ", settings: None",
+    ", repairs: None",
+    ", tier_changes: None",
+    ", balance_by_traffic: None",
+    ", traffic_plan: None, traffic_refusal: None",
+    ", read_rate: -1",
+    ", read_rate: 0",
+    ", tier_usage: None",
+    ", restored_from: AAAAAAAAAAAAAAAAAAAAAA",
+    ", preference: 0, unclean_epoch: 0",
+    " tier: None,",
     ", token_groups: [], listener: \"\"",
 ];
 

@@ -39,7 +39,7 @@ struct Folder {
 }
 
 impl Objects<'_> {
-    /// `Err` says why the newest manifest is unknown.
+    /// `None` before the first manifest. `Err` says why one cannot be read.
     async fn folder(&self) -> Outcome<Result<Option<Folder>, String>> {
         let listed = self.sizes(Task::ListPartition).await?;
         let names = BTreeSet::from_iter(listed.keys().filter_map(|path| parse_manifest_path(path)));
@@ -71,11 +71,7 @@ impl Objects<'_> {
                 .chain(garbage)
                 .for_each(|name| _ = folder.orphans.remove(&name));
         }
-        Ok(if found.is_none() && !sizes.is_empty() {
-            Err("it has no manifest".to_owned())
-        } else {
-            Ok(found)
-        })
+        Ok(Ok(found))
     }
 
     /// `None` if the cluster has deleted it meanwhile.
@@ -127,7 +123,8 @@ impl Tiers {
         let of_partition = async |place: TierPartition| {
             let (objects, commit) = (self.objects(place), self.commits.get(place).map(|it| it.manifest));
             let cause = match objects.folder().await? {
-                Ok(None) => return Ok(Ok(Vec::new())),
+                Ok(None) if commit.is_none() => return Ok(Ok(Vec::new())),
+                Ok(None) => "its manifests are missing".to_owned(),
                 Err(cause) | Ok(Some(Folder { damage: Some(cause), .. })) => cause,
                 Ok(Some(folder)) if folder.newest.name < commit => "its last manifest is missing".to_owned(),
                 Ok(Some(folder)) => return Ok(Ok(objects.runs(&folder).await?)),

@@ -211,14 +211,14 @@ fn an_upgraded_cluster_switches_its_listener_once_all_brokers_have_logged_in() {
         ("sasl.enabled.mechanisms", "PLAIN"),
         ("sasl.mechanism.inter.broker.protocol", "PLAIN"),
         (account, ACCOUNT),
-        VOTER,
+        VOTERS,
         (EARLIER_LEVEL, "4"),
     ];
     let file = [scram_between_brokers(), plain.to_vec()].concat();
     let wrong =
         [file.clone(), vec![(account, "Module required username=node password=wrong user_node=secret;")]]
             .concat();
-    let mut cluster = TestCluster::of_files(&[file, wrong, vec![VOTER]]);
+    let mut cluster = TestCluster::of_files(&[file, wrong, vec![VOTERS]]);
     cluster.all_serve();
     create(&mut cluster, 3, &[1, 2]);
     assert_eq!(replication_listeners(&mut cluster), ["CONTROLLER"].into());
@@ -245,8 +245,8 @@ fn an_upgraded_cluster_switches_its_listener_once_all_brokers_have_logged_in() {
 
 #[test]
 fn an_upgrade_does_not_make_a_user_of_the_account_in_the_file() {
-    let file = [scram_between_brokers(), vec![VOTER, (EARLIER_LEVEL, "4")]].concat();
-    let mut cluster = TestCluster::of_files(&[file.clone(), file, vec![VOTER]]);
+    let file = [scram_between_brokers(), vec![VOTERS, (EARLIER_LEVEL, "4")]].concat();
+    let mut cluster = TestCluster::of_files(&[file.clone(), file, vec![VOTERS]]);
     cluster.all_serve();
     cluster.run(5_000);
     assert!(finalize(&mut cluster, 3).unwrap().contains("has not authenticated"));

@@ -130,17 +130,20 @@ pub(crate) struct Stored {
 }
 
 impl Stored {
-    /// The last `ottla.version` on disk, committed or not. `None` before a cluster has finalized its first features.
-    pub(crate) fn level(&self) -> Option<i16> {
+    /// Whether the cluster has finalized its features, and `ottla.version` is below that of the previous release. Uncommitted
+    /// entries count, because the commit index is unknown at a start.
+    pub(crate) fn needs_migration(&self) -> bool {
         let entries = self.start.entries.iter().filter(|entry| entry.kind == quorum::EntryKind::Normal);
         let records = entries
             .filter_map(|entry| cluster::record_codec::decode_entry(entry.data.clone()).ok())
             .flatten();
+        let mut levels = records.filter(|record| matches!(record, cluster::Record::FeatureLevel { .. }));
         let mut image = self.image.clone();
-        for record in records.filter(|record| matches!(record, cluster::Record::FeatureLevel { .. })) {
+        while image.feature_level(cluster::controller::OTTLA_VERSION) < cluster::PREVIOUS_LEVEL {
+            let Some(record) = levels.next() else { return image.features().next().is_some() };
             image.replay(&record, &mut cluster::Delta::default());
         }
-        image.features().next().map(|_| image.feature_level(cluster::controller::OTTLA_VERSION))
+        false
     }
 }
 

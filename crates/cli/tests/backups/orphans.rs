@@ -1,6 +1,6 @@
 //! Objects that restored disks may have lost: orphans, which `storage gc` lists, and those of a suspended purge.
 
-use super::salvage::{import, objects, start, upload};
+use super::salvage::{await_catalog, import, objects, start, upload};
 use super::tiers::{FAST, described, only_partition};
 use crate::backups::node::{Node, Site, eventually};
 use std::path::Path;
@@ -11,7 +11,10 @@ fn import_orphans(node: &Node<'_>, offsets: &str) -> (String, Vec<String>) {
     let said = eventually(|| node.run("doctor", "").1, |said| said.contains("orphaned objects"));
     let gc = said.split('`').find_map(|text| text.strip_prefix("ottla storage gc ")).unwrap();
     let gc = format!("storage gc {}", gc.replace('\'', ""));
-    let listed = node.site.says(&gc, 0, &format!(" {offsets} "));
+    // The manifest of a lost commit reaches them until the leader has deleted it.
+    let (code, listed) =
+        eventually(|| node.site.run(&gc), |(_, said)| said.contains(&format!(" {offsets} ")));
+    assert_eq!(code, 0, "{listed}");
     let import = listed.lines().find_map(|line| line.strip_prefix("  ottla ")).unwrap();
     node.ok(&import.replace('\'', ""));
     (gc, node.records(import.rsplit(' ').next().unwrap()))
@@ -59,6 +62,7 @@ fn gc_deletes_a_duplicate_only_from_an_intact_partition() {
     let node = start(&site, "");
     node.write("t", 0..3, "uploaded twice");
     let committed = upload(&site, &node, 3);
+    await_catalog(&site);
     node.stop();
     let (orphan, hidden) = (committed.replace("/0000000001-", "/0000000000-"), site.path("hidden"));
     std::fs::copy(&committed, &orphan).unwrap();
