@@ -204,6 +204,26 @@ fn a_new_cluster_replicates_over_the_listener_that_its_files_name() {
     }
 }
 
+/// Three brokers, and node 4 as their controller. The first broker stops before its first heartbeat, because the cluster
+/// would raise its level while it has only one.
+fn at_level_4(brokers: [File; 3]) -> TestCluster {
+    let shared = [("controller.quorum.voters", "4@node-4:9093"), (EARLIER_LEVEL, "4")];
+    let files = brokers.into_iter().chain([controller()]).map(|file| [&file[..], &shared].concat());
+    let mut cluster = TestCluster::of_files(&Vec::from_iter(files));
+    [2, 3].into_iter().for_each(|id| cluster.kill(id, 100));
+    let await_brokers = |cluster: &mut TestCluster, count| {
+        let brokers = |node: &crate::Booted| node.metadata.committed.brokers().count();
+        cluster.wait("a registration", |cluster| cluster.node(4).map(brokers) == Some(count));
+    };
+    await_brokers(&mut cluster, 1);
+    cluster.kill(1, 100);
+    cluster.start(2);
+    await_brokers(&mut cluster, 2);
+    [1, 3].into_iter().for_each(|id| cluster.start(id));
+    cluster.all_serve();
+    cluster
+}
+
 #[test]
 fn an_upgraded_cluster_switches_its_listener_once_all_brokers_have_logged_in() {
     let account = "listener.name.plaintext.plain.sasl.jaas.config";
@@ -211,15 +231,12 @@ fn an_upgraded_cluster_switches_its_listener_once_all_brokers_have_logged_in() {
         ("sasl.enabled.mechanisms", "PLAIN"),
         ("sasl.mechanism.inter.broker.protocol", "PLAIN"),
         (account, ACCOUNT),
-        VOTERS,
-        (EARLIER_LEVEL, "4"),
     ];
     let file = [scram_between_brokers(), plain.to_vec()].concat();
     let wrong =
         [file.clone(), vec![(account, "Module required username=node password=wrong user_node=secret;")]]
             .concat();
-    let mut cluster = TestCluster::of_files(&[file, wrong, vec![VOTERS]]);
-    cluster.all_serve();
+    let mut cluster = at_level_4([file, wrong, Vec::new()]);
     create(&mut cluster, 3, &[1, 2]);
     assert_eq!(replication_listeners(&mut cluster), ["CONTROLLER"].into());
     assert!(
@@ -245,9 +262,7 @@ fn an_upgraded_cluster_switches_its_listener_once_all_brokers_have_logged_in() {
 
 #[test]
 fn an_upgrade_does_not_make_a_user_of_the_account_in_the_file() {
-    let file = [scram_between_brokers(), vec![VOTERS, (EARLIER_LEVEL, "4")]].concat();
-    let mut cluster = TestCluster::of_files(&[file.clone(), file, vec![VOTERS]]);
-    cluster.all_serve();
+    let mut cluster = at_level_4([scram_between_brokers(), scram_between_brokers(), Vec::new()]);
     cluster.run(5_000);
     assert!(finalize(&mut cluster, 3).unwrap().contains("has not authenticated"));
 }
