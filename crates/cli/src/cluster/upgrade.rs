@@ -18,14 +18,14 @@ pub(crate) struct Upgrade {
     /// Raise all features to the highest level that the nodes support. A rollback is not possible afterwards.
     #[arg(long, group = "change")]
     finalize: bool,
-    /// Raise only this feature, such as ottla.version=4. May be repeated. Levels cannot be lowered.
+    /// Raise only this feature, such as share.version=2. May be repeated. Levels cannot be lowered.
     #[arg(long, group = "change", value_name = "NAME=LEVEL", value_parser = level)]
     feature: Vec<(String, i16)>,
     /// Validate the levels without changing them.
     #[arg(long, requires = "change")]
     dry_run: bool,
     /// Upgraded nodes whose release cannot be queried, separated by commas: dedicated controllers or stopped
-    /// nodes. The level ottla.version=5 needs all brokers running.
+    /// nodes.
     #[arg(long, value_delimiter = ',', value_name = "ID")]
     without: Vec<i32>,
     #[arg(long, value_enum, default_value_t)]
@@ -263,7 +263,7 @@ impl Levels {
 
 fn level(text: &str) -> Result<(String, i16), String> {
     let parsed = text.split_once('=').and_then(|(name, level)| Some((name.to_owned(), level.parse().ok()?)));
-    parsed.ok_or_else(|| "expected NAME=LEVEL, such as ottla.version=4".to_owned())
+    parsed.ok_or_else(|| "expected NAME=LEVEL, such as share.version=2".to_owned())
 }
 
 #[cfg(test)]
