@@ -212,7 +212,9 @@ impl Client {
         let is_at_end = records.is_empty() && (!history.has_tier || reader.next >= part.high_watermark);
         reader.note_end(part, is_at_end, is_refused);
         if code != 0 {
-            reader.note_error(is_refused && code == ErrorCode::KafkaStorageError.code());
+            // Versions before 6 get NOT_LEADER_OR_FOLLOWER in place of a storage error.
+            let is_repeated = code == ErrorCode::NotLeaderOrFollower.code() && reader.storage_errors > 0;
+            reader.note_error(is_refused && (code == ErrorCode::KafkaStorageError.code() || is_repeated));
             return Ok(());
         }
         let mut moved = false;
