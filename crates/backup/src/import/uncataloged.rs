@@ -47,7 +47,7 @@ impl Tiers {
 
     /// A note on the partitions of a topic whose cluster has retired their tier, or does not know it.
     pub(super) fn note_of_retired(&self, found: &[TieredPartition]) -> Option<String> {
-        // A rescued folder has no settings.
+        // The rescue folders of release 0.2.0 have no settings.
         let one =
             found.iter().find(|it| it.start < it.end && !it.manifest.description.settings.is_empty())?;
         (self.has_catalog && self.current.get(&one.topic) != Some(&one.tier)).then(|| {

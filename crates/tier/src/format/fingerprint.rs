@@ -9,7 +9,7 @@ use wire::record::crc32c;
 /// The footers of lower names omit the offsets before their first batch.
 pub(crate) const COVERING_SEQUENCE: u64 = 2_000_000_000;
 /// Names with a lower sequence number have no fingerprint.
-pub(crate) const FIRST_SEQUENCE: u64 = 1_000_000_000;
+pub(crate) const FINGERPRINTED_SEQUENCE: u64 = 1_000_000_000;
 
 /// The lower half of a name's random number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -18,7 +18,7 @@ pub(crate) struct Fingerprint(u32);
 /// Whether two data objects have the same fingerprint, and so the same batches.
 #[must_use]
 pub fn have_same_content(one: ObjectName, other: ObjectName) -> bool {
-    one.sequence.min(other.sequence) >= FIRST_SEQUENCE
+    one.sequence.min(other.sequence) >= FINGERPRINTED_SEQUENCE
         && (one.random ^ other.random).trailing_zeros() >= u32::BITS
 }
 
@@ -34,7 +34,7 @@ impl Fingerprint {
     }
 
     pub(crate) fn stamp(self, name: ObjectName) -> ObjectName {
-        if name.sequence < FIRST_SEQUENCE {
+        if name.sequence < FINGERPRINTED_SEQUENCE {
             return name;
         }
         ObjectName { random: (name.random & !u64::from(u32::MAX)) | u64::from(self.0), ..name }

@@ -1,6 +1,6 @@
 //! A data object: Kafka's batches unchanged, and a footer with its blocks and aborted transactions.
 
-use crate::format::fingerprint::{FIRST_SEQUENCE, Fingerprint};
+use crate::format::fingerprint::{FINGERPRINTED_SEQUENCE, Fingerprint};
 use crate::format::manifest::{Entry, sealed, unsealed};
 use base::{EndOffset, LastOffset, ProducerId, Timestamp};
 use bytes::Bytes;
@@ -164,7 +164,7 @@ impl Object {
 
     /// Whether the fingerprint in an entry's name proves that this is its object.
     pub(crate) fn is_content_of(&self, entry: &Entry) -> bool {
-        entry.name.sequence >= FIRST_SEQUENCE
+        entry.name.sequence >= FINGERPRINTED_SEQUENCE
             && self.entry.size() == entry.size()
             && self.fingerprint.matches(entry.name)
     }
