@@ -12,8 +12,8 @@
 use crate::error::{BackupError, Outcome};
 use crate::index::Index;
 use crate::layout::{self, INDEX, Kind};
+use crate::location::Location;
 use crate::manifest::{Manifest, Segment};
-use crate::place::Place;
 use crate::sealed::{seal, unseal};
 use base::Timestamp;
 use std::cell::Cell;
@@ -60,12 +60,12 @@ impl BucketRun {
         now: Timestamp,
         is_dry_run: bool,
     ) -> Outcome<(Self, Index)> {
-        let (place, stored) = (Place::Bucket(store.clone()), store.get(INDEX).await?);
+        let (location, stored) = (Location::Bucket(store.clone()), store.get(INDEX).await?);
         let found = match &stored {
-            Some((bytes, _)) => Some(unseal(bytes, &place.shown(INDEX))?.1),
-            None => Index::rebuild(&place).await?,
+            Some((bytes, _)) => Some(unseal(bytes, &location.shown(INDEX))?.1),
+            None => Index::rebuild(&location).await?,
         };
-        let mut index = Index::for_run(found, &place, cluster_id).await?;
+        let mut index = Index::for_run(found, &location, cluster_id).await?;
         let mut sizes = store.list(|_| true).await?;
         sizes.extend(store.sizes(vec![layout::manifest(index.next_generation(), index.run)]).await?);
         let mut begun = known_runs(&index, stored.is_some(), &sizes);
@@ -173,7 +173,7 @@ impl BucketRun {
     }
 
     async fn stored(&self) -> Outcome<Option<Index>> {
-        Ok(Place::Bucket(self.store.clone()).read(INDEX).await?.map(|(_, index)| index))
+        Ok(Location::Bucket(self.store.clone()).read(INDEX).await?.map(|(_, index)| index))
     }
 
     async fn replace(&self, index: &Index) -> Outcome<Option<Version>> {

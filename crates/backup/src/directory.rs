@@ -67,7 +67,7 @@ fn locked(path: &Path, attempt: Result<(), TryLockError>) -> Outcome {
 }
 
 /// The paths in a directory, in order. A missing one has none.
-pub(crate) fn entries(directory: &Path) -> Outcome<Vec<PathBuf>> {
+pub fn entries(directory: &Path) -> Outcome<Vec<PathBuf>> {
     let listed = fs::read_dir(directory).and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect());
     let mut paths: Vec<PathBuf> = match listed {
         Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
@@ -77,7 +77,8 @@ pub(crate) fn entries(directory: &Path) -> Outcome<Vec<PathBuf>> {
     Ok(paths)
 }
 
-pub(crate) fn name_of(path: &Path) -> &str {
+/// The last component of a path. Empty unless it is UTF-8.
+pub fn name_of(path: &Path) -> &str {
     path.file_name().and_then(|name| name.to_str()).unwrap_or_default()
 }
 

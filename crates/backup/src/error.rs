@@ -24,7 +24,7 @@ pub enum BackupError {
 pub type Outcome<T = ()> = Result<T, BackupError>;
 
 /// Names the path in an error of the file system.
-pub(crate) fn at(path: &Path) -> impl Fn(io::Error) -> BackupError {
+pub fn at(path: &Path) -> impl Fn(io::Error) -> BackupError {
     move |error| {
         let is_full = matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded);
         let remedy = if is_full { ". Free some space, and run the command again" } else { "" };

@@ -12,8 +12,8 @@ use crate::directory;
 use crate::error::{BackupError, Outcome};
 use crate::index::{Index, unless_damaged};
 use crate::layout::{self, INDEX, Kind};
+use crate::location::Location;
 use crate::manifest::{Manifest, Segment, Topic};
-use crate::place::Place;
 use crate::run::{Progress, Selection, listed};
 use crate::sealed::damaged;
 use crate::segment::{damage_of, overlap_at};
@@ -31,7 +31,7 @@ const SPARED_NAMED_MAX: usize = 100;
 /// A backup. In a directory, no run can change it while this exists, except the one that has opened it.
 #[derive(Debug)]
 pub struct Backup {
-    place: Place,
+    location: Location,
     index: Index,
     _lock: Option<File>,
     /// If a run has opened it in a bucket.
@@ -59,40 +59,40 @@ impl Backup {
     ///
     /// # Errors
     /// If it is missing, not a backup, of a later format, or a directory that is being written.
-    pub async fn open(place: Place) -> Outcome<Self> {
-        let lock = match &place {
-            Place::Directory(path) => directory::lock_shared(path)?,
-            Place::Bucket(_) => None,
+    pub async fn open(location: Location) -> Outcome<Self> {
+        let lock = match &location {
+            Location::Directory(path) => directory::lock_shared(path)?,
+            Location::Bucket(_) => None,
         };
-        if let Some(index) = Index::read(&place).await? {
-            return Ok(Self { place, index, _lock: lock, bucket_run: None, released: BTreeSet::new() });
+        if let Some(index) = Index::read(&location).await? {
+            return Ok(Self { location, index, _lock: lock, bucket_run: None, released: BTreeSet::new() });
         }
-        Err(match &place {
-            Place::Directory(path) if path.exists() => BackupError::Refused(format!(
-                "{place} is not a backup: it has no file {INDEX}. `ottla storage import` reads the directories of a stopped broker"
+        Err(match &location {
+            Location::Directory(path) if path.exists() => BackupError::Refused(format!(
+                "{location} is not a backup: it has no file {INDEX}. `ottla storage import` reads the directories of a stopped broker"
             )),
-            Place::Directory(_) => {
-                BackupError::NotFound(format!("{place} does not exist: name the directory of a backup"))
+            Location::Directory(_) => {
+                BackupError::NotFound(format!("{location} does not exist: name the directory of a backup"))
             }
-            Place::Bucket(_) => {
-                BackupError::NotFound(format!("{place} has no object {INDEX}: name the prefix of a backup"))
-            }
+            Location::Bucket(_) => BackupError::NotFound(format!(
+                "{location} has no object {INDEX}: name the prefix of a backup"
+            )),
         })
     }
 
-    /// Opens the backup of a cluster for a run. An empty or missing place becomes one, unless it is a dry run.
+    /// Opens the backup of a cluster for a run. An empty or missing location becomes one, unless it is a dry run.
     pub(crate) async fn open_for(
-        place: Place,
+        location: Location,
         cluster_id: &str,
         now: Timestamp,
         is_dry_run: bool,
     ) -> Outcome<Self> {
-        let path = match &place {
-            Place::Directory(path) => path,
-            Place::Bucket(store) => {
+        let path = match &location {
+            Location::Directory(path) => path,
+            Location::Bucket(store) => {
                 let (run, index) = BucketRun::begin(store, cluster_id, now, is_dry_run).await?;
                 return Ok(Self {
-                    place,
+                    location,
                     index,
                     _lock: None,
                     bucket_run: Some(run),
@@ -101,26 +101,26 @@ impl Backup {
             }
         };
         // No lock is left in a directory that is refused.
-        let index = Index::for_run(Index::read(&place).await?, &place, cluster_id).await?;
+        let index = Index::for_run(Index::read(&location).await?, &location, cluster_id).await?;
         if is_dry_run {
-            return Ok(Self { place, index, _lock: None, bucket_run: None, released: BTreeSet::new() });
+            return Ok(Self { location, index, _lock: None, bucket_run: None, released: BTreeSet::new() });
         }
-        let (lock, found) = (directory::lock(path)?, Index::read(&place).await?);
+        let (lock, found) = (directory::lock(path)?, Index::read(&location).await?);
         let is_new = found.is_none();
-        let index = Index::for_run(found, &place, cluster_id).await?;
+        let index = Index::for_run(found, &location, cluster_id).await?;
         if is_new {
-            place.write(INDEX, &index, 0).await?;
+            location.write(INDEX, &index, 0).await?;
         }
-        Ok(Self { place, index, _lock: Some(lock), bucket_run: None, released: BTreeSet::new() })
+        Ok(Self { location, index, _lock: Some(lock), bucket_run: None, released: BTreeSet::new() })
     }
 
     /// A warning if its index is missing, or lacks a complete generation in a bucket.
     pub async fn doubt_about_index(&self) -> Option<String> {
-        if self.index.is_rebuilt || self.place.store().is_none() {
+        if self.index.is_rebuilt || self.location.store().is_none() {
             return self.lost_index();
         }
-        let index = self.place.shown(INDEX);
-        match self.place.names().await {
+        let index = self.location.shown(INDEX);
+        match self.location.names().await {
             Ok(names) => self.index.later(&names).into_iter().max().map(|(number, _)| {
                 format!("{index} lacks generation {number}. Unless a run is just adding that, the index is outdated, or a run was killed. To use the generation, delete the index")
             }),
@@ -133,7 +133,7 @@ impl Backup {
         self.index.is_rebuilt.then(|| {
             format!(
                 "{} is missing, so the generations {} are taken from a listing, and the loss of another one would go unnoticed",
-                self.place.shown(INDEX),
+                self.location.shown(INDEX),
                 listed(self.generations())
             )
         })
@@ -150,7 +150,7 @@ impl Backup {
     /// # Errors
     /// If there is none, or its manifest is damaged.
     pub async fn manifest(&self, generation: Option<u32>) -> Outcome<Manifest> {
-        let (all, shown) = (&self.index.generations, &self.place);
+        let (all, shown) = (&self.index.generations, &self.location);
         let Some(latest) = all.keys().next_back() else {
             return Err(BackupError::Damaged(format!(
                 "no run of `ottla backup create` has finished in {shown}: run it again"
@@ -163,8 +163,8 @@ impl Backup {
             ))
         })?;
         let name = self.index.manifest_name(number);
-        let path = self.place.shown(&name);
-        match self.place.read(&name).await? {
+        let path = self.location.shown(&name);
+        match self.location.read(&name).await? {
             Some((found, manifest)) if found == *crc => self.located(manifest),
             Some(_) => Err(damaged(&path, "it belongs to another backup")),
             None => Err(damaged(&path, "it is missing")),
@@ -202,11 +202,11 @@ impl Backup {
     /// # Errors
     /// [`BackupError::NotFound`], or if the store fails.
     pub async fn require_kept(&self, generations: &[u32]) -> Outcome {
-        let Some(now) = Index::read(&self.place).await? else { return Ok(()) };
+        let Some(now) = Index::read(&self.location).await? else { return Ok(()) };
         generations.iter().find(|number| !now.generations.contains_key(number)).map_or(Ok(()), |number| {
             Err(BackupError::NotFound(format!(
                 "`ottla backup create --keep` has removed generation {number} of {} meanwhile: run the command again, for a later generation",
-                self.place
+                self.location
             )))
         })
     }
@@ -259,7 +259,7 @@ impl Backup {
 
     /// `None` if one of its files is unreadable.
     pub(crate) fn unless_damaged<T>(&self, read: Outcome<T>) -> Outcome<Option<T>> {
-        unless_damaged(&self.place, read)
+        unless_damaged(&self.location, read)
     }
 
     /// The segment files that an interrupted run has finished.
@@ -267,7 +267,7 @@ impl Backup {
         let name =
             self.bucket_run.as_ref().map_or_else(|| Some(layout::unfinished(0)), BucketRun::unfinished);
         let Some(name) = name else { return Ok(None) };
-        let found = self.unless_damaged(self.place.read(&name).await)?.flatten();
+        let found = self.unless_damaged(self.location.read(&name).await)?.flatten();
         let manifest = found.and_then(|(_, manifest)| self.located(manifest).ok());
         Ok(manifest.filter(|manifest| manifest.generation == self.next_generation()))
     }
@@ -277,7 +277,7 @@ impl Backup {
             run.require_latest(&self.index).await?;
         }
         let manifest = Manifest { generation: self.next_generation(), topics, ..Manifest::default() };
-        self.place.write(&layout::unfinished(self.run()), &manifest, self.index.run).await.map(drop)
+        self.location.write(&layout::unfinished(self.run()), &manifest, self.index.run).await.map(drop)
     }
 
     pub(crate) fn next_generation(&self) -> u32 {
@@ -291,7 +291,7 @@ impl Backup {
 
     /// The folder with the segment files of a partition.
     pub(crate) fn partition_path(&self, topic: &str, index: usize) -> PathBuf {
-        self.place.path(&layout::partition(topic, index))
+        self.location.path(&layout::partition(topic, index))
     }
 
     /// An empty segment after `previous`.
@@ -301,7 +301,7 @@ impl Backup {
 
     /// The size from which a run begins another segment.
     pub(crate) const fn segment_bytes(&self) -> u64 {
-        if self.place.store().is_some() { OBJECT_BYTES } else { FILE_BYTES }
+        if self.location.store().is_some() { OBJECT_BYTES } else { FILE_BYTES }
     }
 
     /// Whether the files of some segments are there, with the right sizes.
@@ -342,14 +342,14 @@ impl Backup {
             run.require_segments(manifest, &index).await?;
             index.runs.insert(number, run.number);
         }
-        let crc = self.place.write(&index.manifest_name(number), manifest, index.run).await?;
+        let crc = self.location.write(&index.manifest_name(number), manifest, index.run).await?;
         index.generations.insert(number, crc);
         for by_generation in [&mut index.generations, &mut index.runs] {
             by_generation.retain(|number, _| !dropped.contains(number));
         }
         match &self.bucket_run {
             Some(run) => run.commit(&index, number).await?,
-            None => drop(self.place.write(INDEX, &index, index.run).await?),
+            None => drop(self.location.write(INDEX, &index, index.run).await?),
         }
         (self.index, self.released) = (index, released);
         Ok(())
@@ -357,7 +357,7 @@ impl Backup {
 
     /// The paths of a manifest and its segments.
     fn files(&self, name: &str, manifest: &Manifest) -> Vec<PathBuf> {
-        manifest.segments().map(|segment| segment.path.clone()).chain([self.place.path(name)]).collect()
+        manifest.segments().map(|segment| segment.path.clone()).chain([self.location.path(name)]).collect()
     }
 
     /// Removes the files that neither a generation nor an interrupted run needs. Removes nothing if a manifest is unreadable, or in
@@ -372,20 +372,20 @@ impl Backup {
                 self.files(&self.index.manifest_name(generation), &self.manifest(Some(generation)).await?),
             );
         }
-        match (&self.place, &self.bucket_run) {
-            (Place::Directory(root), _) => {
+        match (&self.location, &self.bucket_run) {
+            (Location::Directory(root), _) => {
                 used.extend(
                     self.unfinished().await?.iter().flat_map(|it| self.files(&layout::unfinished(0), it)),
                 );
                 directory::remove_unused(root, &used).map(|()| None)
             }
-            (Place::Bucket(store), Some(run)) => {
+            (Location::Bucket(store), Some(run)) => {
                 let (mut garbage, spared) = run.unused(&self.index, &used, &self.released).await?;
                 // A generation that is kept shares segments with earlier ones.
                 for name in
                     spared.iter().filter(|name| matches!(layout::parse(name), Some((Kind::Manifest(_), _))))
                 {
-                    let found = self.unless_damaged(self.place.read(name).await)?.flatten();
+                    let found = self.unless_damaged(self.location.read(name).await)?.flatten();
                     used.extend(
                         found
                             .and_then(|(_, it)| self.located(it).ok())
@@ -393,11 +393,11 @@ impl Backup {
                             .flat_map(|it| self.files(name, it)),
                     );
                 }
-                garbage.retain(|name| !used.contains(&self.place.path(name)));
+                garbage.retain(|name| !used.contains(&self.location.path(name)));
                 store.delete(garbage).await?;
                 Ok(note_on_spared(&spared))
             }
-            (Place::Bucket(_), None) => Ok(None),
+            (Location::Bucket(_), None) => Ok(None),
         }
     }
 
@@ -406,7 +406,7 @@ impl Backup {
         for topic in &mut manifest.topics {
             if cluster::controller::check_topic_name(&topic.name).is_err() {
                 return Err(damaged(
-                    &self.place.shown(&self.index.manifest_name(manifest.generation)),
+                    &self.location.shown(&self.index.manifest_name(manifest.generation)),
                     "it has an invalid topic name",
                 ));
             }
@@ -414,7 +414,7 @@ impl Backup {
                 let directory = self.partition_path(&topic.name, index);
                 for segment in &mut partition.segments {
                     (segment.path, segment.store) =
-                        (directory.join(segment.file_name()), self.place.store().cloned());
+                        (directory.join(segment.file_name()), self.location.store().cloned());
                 }
             }
         }

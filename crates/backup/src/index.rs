@@ -3,8 +3,8 @@
 use crate::directory::is_harmless;
 use crate::error::{BackupError, Outcome};
 use crate::layout::{self, INDEX, Kind};
+use crate::location::Location;
 use crate::manifest::Manifest;
-use crate::place::Place;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,19 +31,19 @@ pub(crate) struct Index {
 }
 
 impl Index {
-    /// `None` if the place is no backup.
-    pub(crate) async fn read(place: &Place) -> Outcome<Option<Self>> {
-        match place.read(INDEX).await? {
+    /// `None` if the location is no backup.
+    pub(crate) async fn read(location: &Location) -> Outcome<Option<Self>> {
+        match location.read(INDEX).await? {
             Some((_, index)) => Ok(Some(index)),
-            None if matches!(place, Place::Directory(path) if !path.is_dir()) => Ok(None),
-            None => Self::rebuild(place).await,
+            None if matches!(location, Location::Directory(path) if !path.is_dir()) => Ok(None),
+            None => Self::rebuild(location).await,
         }
     }
 
     /// That of a backup that has lost it. A manifest that is unreadable, or of another cluster than the first, counts as damaged.
-    pub(crate) async fn rebuild(place: &Place) -> Outcome<Option<Self>> {
+    pub(crate) async fn rebuild(location: &Location) -> Outcome<Option<Self>> {
         let (mut cluster_id, mut index) = (None, Self::default());
-        for (kind, run) in place.names().await?.iter().filter_map(|name| layout::parse(name)) {
+        for (kind, run) in location.names().await?.iter().filter_map(|name| layout::parse(name)) {
             // An earlier run with the same generation has been fenced.
             if let Kind::Manifest(number) = kind {
                 let latest = index.runs.entry(number).or_default();
@@ -52,7 +52,7 @@ impl Index {
         }
         for (number, run) in &index.runs {
             let found =
-                unless_damaged(place, place.read::<Manifest>(&layout::manifest(*number, *run)).await)?
+                unless_damaged(location, location.read::<Manifest>(&layout::manifest(*number, *run)).await)?
                     .flatten();
             let own = found.filter(|(_, manifest)| {
                 *cluster_id.get_or_insert_with(|| manifest.cluster_id.clone()) == manifest.cluster_id
@@ -63,24 +63,24 @@ impl Index {
         Ok(cluster_id.map(|cluster_id| Self { cluster_id, is_rebuilt: true, ..index }))
     }
 
-    /// The index that a run for a cluster continues: the one that was found, or a new one if the place is empty.
-    pub(crate) async fn for_run(found: Option<Self>, place: &Place, cluster_id: &str) -> Outcome<Self> {
+    /// The index that a run for a cluster continues: the one that was found, or a new one if the location is empty.
+    pub(crate) async fn for_run(found: Option<Self>, location: &Location, cluster_id: &str) -> Outcome<Self> {
         let Some(index) = found else {
             let is_left_over =
                 |name: &str| is_harmless(name) || matches!(layout::parse(name), Some((Kind::Probe, _)));
-            return match place.names().await?.iter().find(|name| !is_left_over(name)) {
+            return match location.names().await?.iter().find(|name| !is_left_over(name)) {
                 Some(name) => Err(BackupError::Refused(format!(
-                    "{place} is not a backup, and not empty: it has {name}. Use a new {}",
-                    place.kind()
+                    "{location} is not a backup, and not empty: it has {name}. Use a new {}",
+                    location.kind()
                 ))),
                 None => Ok(Self { cluster_id: cluster_id.to_owned(), ..Self::default() }),
             };
         };
         if index.cluster_id != cluster_id {
             return Err(BackupError::Refused(format!(
-                "{place} is a backup of the cluster {}, and this is the cluster {cluster_id}: use another {}",
+                "{location} is a backup of the cluster {}, and this is the cluster {cluster_id}: use another {}",
                 index.cluster_id,
-                place.kind()
+                location.kind()
             )));
         }
         Ok(index)
@@ -105,9 +105,9 @@ impl Index {
 }
 
 /// `None` if a file is unreadable. A store that fails says nothing about its objects.
-pub(crate) fn unless_damaged<T>(place: &Place, read: Outcome<T>) -> Outcome<Option<T>> {
+pub(crate) fn unless_damaged<T>(location: &Location, read: Outcome<T>) -> Outcome<Option<T>> {
     match read {
-        Err(error) if place.store().is_none() || matches!(error, BackupError::Damaged(_)) => Ok(None),
+        Err(error) if location.store().is_none() || matches!(error, BackupError::Damaged(_)) => Ok(None),
         read => read.map(Some),
     }
 }

@@ -1,9 +1,8 @@
-//! Backs up a running cluster to a directory or a bucket, and restores topics from there, from partition directories or
-//! from tiered storage.
+//! Backs up a running cluster to a directory or a bucket, and restores topics from there.
 //!
-//! All of it is the work of a client. A backup is a [`Manifest`] and the segment files that it names. An import makes a manifest
-//! from the files of a stopped broker, and is a restore from then on. A restore writes mirror topics and promotes them, so
-//! batches keep their offsets, and the producers of the source are forgotten as after a failover.
+//! All of it is the work of a client. A backup is a [`Manifest`] and the segment files that it names. A restore writes mirror
+//! topics and promotes them, so batches keep their offsets, and the producers of the source are forgotten as after a failover.
+//! The crate `salvage` makes manifests of other sources.
 #![forbid(unsafe_code)]
 
 mod bucket;
@@ -11,29 +10,24 @@ mod create;
 mod directory;
 mod error;
 mod generations;
-mod import;
 mod index;
 mod layout;
+mod location;
 mod manifest;
-mod place;
 mod restore;
 mod run;
 mod schema_ids;
 mod sealed;
 mod segment;
+pub mod tier_object;
 
+pub use create::originals::describe_originals;
 pub use create::{Create, create};
-pub use error::{BackupError, Outcome};
+pub use directory::{entries, name_of};
+pub use error::{BackupError, Outcome, at};
 pub use generations::Backup;
-pub use import::markers::Decision;
-pub use import::originals::describe_originals;
-pub use import::orphan_run::{OrphanRun, OrphanStatus};
-pub use import::orphans::Orphans;
-pub use import::tier_report::{TierReport, TieredPartition};
-pub use import::tiers::Tiers;
-pub use import::unverified::Unverified;
-pub use import::{DeletedSegments, Import, Source};
-pub use manifest::Manifest;
-pub use place::Place;
+pub use location::Location;
+pub use manifest::{Manifest, Partition, Segment, Topic};
 pub use restore::{Restore, restore};
-pub use run::{Part, Progress, Report, Selection, TopicReport};
+pub use run::{Part, Progress, Report, Selection, TopicReport, blocking, each, is_job_state, listed};
+pub use segment::{CHUNK_BYTES, read_batches};

@@ -19,11 +19,12 @@ pub struct Manifest {
     /// The id of the cluster.
     pub cluster_id: String,
     /// The cluster had allocated no id from this one on.
-    pub(crate) next_producer_id: i64,
+    pub next_producer_id: i64,
     /// The highest schema id of each context, if the cluster had recorded them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) schema_ids: BTreeMap<String, i32>,
-    pub(crate) topics: Vec<Topic>,
+    /// Its topics.
+    pub topics: Vec<Topic>,
     pub(crate) groups: BTreeMap<String, Vec<CommittedOffset>>,
     /// The start offsets of share groups.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -39,70 +40,79 @@ pub struct Manifest {
     pub(crate) selection: Selection,
 }
 
+/// A topic, with its settings and records.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Topic {
-    pub(crate) name: String,
-    pub(crate) id: String,
+pub struct Topic {
+    /// Its name.
+    pub name: String,
+    /// Its id in the source.
+    pub id: String,
     /// `None` if it is unknown.
-    pub(crate) replication_factor: Option<i16>,
+    pub replication_factor: Option<i16>,
     /// The settings that were set on the topic itself.
-    pub(crate) explicit: Overrides,
+    pub explicit: Overrides,
     /// The values in effect, wherever they were set.
-    pub(crate) effective: Overrides,
+    pub effective: Overrides,
     /// By index.
-    pub(crate) partitions: Vec<Partition>,
+    pub partitions: Vec<Partition>,
 }
 
+/// The records of a partition.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Partition {
+pub struct Partition {
     /// The log start offset. The first segment may have earlier records.
-    pub(crate) start: i64,
+    pub start: i64,
     /// The offset after the last record.
-    pub(crate) end: i64,
-    pub(crate) leader_epoch: i32,
+    pub end: i64,
+    /// The latest leader epoch of the source.
+    pub leader_epoch: i32,
     /// Whether its topic was compacted.
-    pub(crate) is_compacted: bool,
+    pub is_compacted: bool,
     /// Its bytes when it was last copied from its start.
-    pub(crate) full_copy_bytes: u64,
+    pub full_copy_bytes: u64,
     /// In the order of their offsets.
-    pub(crate) segments: Vec<Segment>,
+    pub segments: Vec<Segment>,
 }
 
 /// A file of record batches, which is never changed. It has at least one.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Segment {
+pub struct Segment {
     /// That of its file, or its name in `store`.
     #[serde(skip)]
-    pub(crate) path: PathBuf,
+    pub path: PathBuf,
+    /// The bucket that has it, unless it is a file.
     #[serde(skip)]
-    pub(crate) store: Option<store::Store>,
+    pub store: Option<store::Store>,
     /// How to read it, if it is a data object of tiered storage, or a block of one.
     #[serde(skip)]
-    pub(crate) tier: Option<tier::Request>,
+    pub tier: Option<tier::Request>,
     /// Where its batches begin, if it is a part of a replica's file.
     #[serde(skip)]
-    pub(crate) position: u64,
+    pub position: u64,
     /// Its batches, if an import has made them.
     #[serde(skip)]
-    pub(crate) content: Option<bytes::Bytes>,
+    pub content: Option<bytes::Bytes>,
     /// The offset of its first batch.
-    pub(crate) base: i64,
+    pub base: i64,
     /// Tells files with the same base offset apart.
-    pub(crate) copy: u32,
+    pub copy: u32,
     /// The run that has written it to a bucket.
     #[serde(default, skip_serializing_if = "is_zero")]
-    pub(crate) run: u32,
-    pub(crate) end: i64,
-    pub(crate) bytes: u64,
-    pub(crate) crc32c: u32,
+    pub run: u32,
+    /// The offset after its last batch.
+    pub end: i64,
+    /// Its size.
+    pub bytes: u64,
+    /// The checksum of its bytes. In an import, that of its batches' checksums.
+    pub crc32c: u32,
     /// The checksum and the leader epoch of its last batch.
-    pub(crate) last_batch: (u32, i32),
+    pub last_batch: (u32, i32),
     /// The highest one, or -1.
-    pub(crate) producer_id: i64,
+    pub producer_id: i64,
     /// The lowest maximum timestamp of a batch with records.
-    pub(crate) oldest_ms: Option<i64>,
+    pub oldest_ms: Option<i64>,
     /// The first offset of each transaction that is open at its end, by producer id.
-    pub(crate) open_transactions: BTreeMap<i64, i64>,
+    pub open_transactions: BTreeMap<i64, i64>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -216,6 +226,12 @@ impl Topic {
 }
 
 impl Partition {
+    /// Leaves out the records before a log start offset.
+    pub fn trim(&mut self, start: i64) {
+        (self.start, self.end) = (self.start.max(start), self.end.max(start));
+        self.segments.retain(|segment| segment.end > start);
+    }
+
     pub(crate) fn bytes(&self) -> u64 {
         self.segments.iter().map(|segment| segment.bytes).sum()
     }

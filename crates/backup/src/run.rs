@@ -121,7 +121,7 @@ impl Selection {
     }
 
     /// The dead letters of a topic go with it.
-    pub(crate) fn has_topic(&self, name: &str) -> bool {
+    pub fn has_topic(&self, name: &str) -> bool {
         let source = cluster::dead_letters::source_of(name);
         let is_in =
             |names: &BTreeSet<String>| names.contains(name) || source.is_some_and(|it| names.contains(it));
@@ -209,11 +209,12 @@ impl Patience<'_> {
 }
 
 /// Whether a topic holds the state of a SQL job.
-pub(crate) fn is_job_state(topic: &str) -> bool {
+pub fn is_job_state(topic: &str) -> bool {
     topic.starts_with(&cluster::config::SqlJob::state_topic_name(""))
 }
 
-pub(crate) fn listed<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
+/// The items, separated by commas.
+pub fn listed<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
     items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(", ")
 }
 
@@ -227,7 +228,7 @@ pub(crate) fn check(code: i16, subject: &str, message: Option<&Str>) -> Result<(
 }
 
 /// Works on eight items at a time, which bounds the memory and the open files. Returns the results in the order of the items.
-pub(crate) async fn each<I, T>(
+pub async fn each<I, T>(
     items: impl IntoIterator<Item = I>,
     work: impl AsyncFn(I) -> Outcome<T>,
 ) -> Outcome<Vec<T>> {
@@ -249,7 +250,7 @@ pub(crate) async fn each<I, T>(
 }
 
 /// Starts work that waits for the disk, on another thread.
-pub(crate) fn blocking<T: Send + 'static>(
+pub fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Outcome<T> + Send + 'static,
 ) -> impl Future<Output = Outcome<T>> {
     let task = tokio::task::spawn_blocking(work);

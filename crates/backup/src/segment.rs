@@ -16,7 +16,7 @@ use store::{Download, Store};
 use wire::record::{BatchHeader, Crc32c, HEADER_BYTES, parse_batches};
 
 /// How many bytes are read, fetched or produced at once, unless a batch is larger.
-pub(crate) const CHUNK_BYTES: u32 = 4 << 20;
+pub const CHUNK_BYTES: u32 = 4 << 20;
 /// A checksum is computed over pieces that fit a CPU's cache.
 const CHECK_BYTES: usize = 256 << 10;
 
@@ -69,7 +69,7 @@ impl Check {
 
 impl Segment {
     /// An empty one after `previous`.
-    pub(crate) fn after(previous: Option<&Self>, base: i64) -> Self {
+    pub fn after(previous: Option<&Self>, base: i64) -> Self {
         let open_transactions =
             previous.map(|previous| previous.open_transactions.clone()).unwrap_or_default();
         Self { base, end: base, producer_id: -1, open_transactions, ..Self::default() }
@@ -81,7 +81,7 @@ impl Segment {
     }
 
     /// Accounts for its next batch.
-    pub(crate) fn add(&mut self, batch: &BatchHeader) {
+    pub fn add(&mut self, batch: &BatchHeader) {
         (self.end, self.last_batch) = (batch.end_offset().0, (batch.crc, batch.partition_leader_epoch));
         self.bytes += batch.total_bytes();
         if batch.producer_id < PRODUCER_ID_MAX / 2 {
@@ -104,7 +104,7 @@ impl Segment {
     }
 
     /// Accounts for all batches of an imported one.
-    pub(crate) fn add_all(&mut self, batches: &[u8]) {
+    pub fn add_all(&mut self, batches: &[u8]) {
         let mut crc = Crc32c::new();
         for batch in parse_batches(batches).map_while(Result::ok) {
             crc.update(&batch.header().crc.to_be_bytes());
@@ -159,7 +159,8 @@ impl Segment {
         Ok(damage.map(|damage| self.with_damage(&damage)))
     }
 
-    pub(crate) fn with_damage(&self, damage: &str) -> String {
+    /// Names it and its offsets, followed by what is wrong with it.
+    pub fn with_damage(&self, damage: &str) -> String {
         format!("{self} (offsets {} to {}): {damage}", self.base, self.end - 1)
     }
 
@@ -179,7 +180,7 @@ impl Segment {
     /// Its content, or what is wrong with it. That is confirmed by a second download, since the network may have caused it.
     async fn download_from(&self, store: &Store) -> Outcome<Result<Bytes, String>> {
         if let Some(request) = &self.tier {
-            return crate::import::download::download(store, request).await;
+            return crate::tier_object::download(store, request).await;
         }
         let attempt = async || {
             let (bytes, content) = match store.get_sized(&self.path.to_string_lossy(), self.bytes).await? {
@@ -281,7 +282,7 @@ pub(crate) async fn damage_of(segments: Vec<&Segment>, progress: &dyn Fn(Progres
 
 /// The whole batches that begin at `position` and end up to `end`: a chunk of them, or a larger one. They take the memory of
 /// `spent` if nothing else refers to it.
-pub(crate) fn read_batches(file: &File, position: u64, end: u64, spent: Bytes) -> std::io::Result<Bytes> {
+pub fn read_batches(file: &File, position: u64, end: u64, spent: Bytes) -> std::io::Result<Bytes> {
     let read = |wanted: u64, bytes: &mut BytesMut| {
         bytes.resize(usize::try_from(wanted.min(end - position)).unwrap_or(0), 0);
         file.read_exact_at(bytes, position)

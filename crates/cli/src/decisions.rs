@@ -2,7 +2,7 @@
 
 use crate::connect::{Done, Failure};
 use clap::Args;
-use server::stopped::{Decision, Verdict};
+use salvage::node::{Decision, Verdict};
 use wire::record::EndTxn;
 
 #[derive(Debug, Args)]
@@ -38,14 +38,14 @@ impl Decisions {
         Ok(decisions)
     }
 
-    pub(crate) fn for_import(&self) -> Done<Vec<backup::Decision>> {
+    pub(crate) fn for_import(&self) -> Done<Vec<salvage::import::Decision>> {
         let converted = |Decision { transaction, verdict }| {
             let end = match verdict {
                 Verdict::Commit => Some(EndTxn::Commit),
                 Verdict::Abort => Some(EndTxn::Abort),
                 Verdict::Continue => None,
             };
-            backup::Decision { transaction, end }
+            salvage::import::Decision { transaction, end }
         };
         Ok(self.checked()?.into_iter().map(converted).collect())
     }

@@ -6,8 +6,8 @@ use crate::decisions::Decisions;
 use crate::output::{Json, Output, note, say, show};
 use clap::{Args, Subcommand};
 use indicatif::{ProgressBar, ProgressStyle};
+use salvage::node::{self, Examination, Progress, Step, StoppedNode, TierAccess, TierStore};
 use server::ServerError;
-use server::stopped::{self, Examination, Progress, Step, StoppedNode, TierAccess, TierStore};
 use std::path::PathBuf;
 
 /// `ottla storage …`
@@ -164,7 +164,7 @@ impl Verify {
         }
         Err(Failure::unhealthy(format!(
             "{path} is damaged; `ottla storage repair {} --dry-run` shows what can be done",
-            stopped::shell_word(&path)
+            node::shell_word(&path)
         )))
     }
 }
@@ -195,7 +195,7 @@ impl Repair {
         let store = store.map(TierStore::new).transpose()?;
         let without = if self.without_tier { TierAccess::Waived } else { TierAccess::None };
         let mut node = StoppedNode::open(&self.directory.path)?;
-        let how = stopped::Repair {
+        let how = node::Repair {
             is_dry_run: self.dry_run,
             last_replicas: &self.last_replica,
             copies: &self.from,

@@ -58,7 +58,14 @@ const EDGES: &[(&str, &[&str])] = &[
     ("admin", &["base", "wire", "cluster", "broker", "client", "mirror"]),
     ("mirror", &["base", "wire", "auth", "cluster", "coordinator", "broker", "client"]),
     ("store", &["tier"]),
-    ("backup", &["base", "wire", "seglog", "cluster", "broker", "client", "mirror", "store", "tier"]),
+    ("backup", &["base", "wire", "cluster", "client", "mirror", "store", "tier"]),
+    (
+        "salvage",
+        &[
+            "base", "wire", "seglog", "cluster", "broker", "admin", "backup", "jobs", "server", "store",
+            "tier",
+        ],
+    ),
     ("jobs", &["base", "wire", "client"]),
     ("x509", &[]),
     ("tls", &["input", "x509"]),
@@ -107,6 +114,7 @@ const EDGES: &[(&str, &[&str])] = &[
             "jobs",
             "mirror",
             "oauth",
+            "salvage",
             "schema-registry",
             "server",
             "store",

@@ -6,6 +6,7 @@
 
 mod groups;
 mod metadata;
+pub(crate) mod originals;
 mod pause;
 mod records;
 
@@ -13,8 +14,8 @@ pub(crate) use metadata::{offsets, with_settings};
 
 use crate::error::{BackupError, Outcome};
 use crate::generations::Backup;
+use crate::location::Location;
 use crate::manifest::{Manifest, Partition, Topic};
-use crate::place::Place;
 use crate::run::{Part, Progress, Report, Run, Selection, each, is_job_state, listed};
 use base::{Instant, Span, Timestamp};
 use client::{AdminError, ClusterSettings, OffsetAt, OffsetSpec, TopicDescription, Transport as _};
@@ -47,13 +48,13 @@ pub struct Create {
     pub is_dry_run: bool,
 }
 
-/// Adds a generation to the backup in a place. A directory is created if need be.
+/// Adds a generation to the backup in a location. A directory is created if need be.
 ///
 /// # Errors
 /// If anything that is selected cannot be read or stored. The earlier generations stay as they are.
 pub async fn create(
     cluster: ClusterSettings,
-    place: Place,
+    location: Location,
     how: &Create,
     now: Timestamp,
     progress: &dyn Fn(Progress),
@@ -61,7 +62,7 @@ pub async fn create(
     let run = Run::connect(cluster, progress).await?;
     let mut manifest = metadata::capture(&run, &how.selection).await?;
     let topics = metadata::topics(&run, &how.selection, &mut manifest).await?;
-    let mut backup = Backup::open_for(place, &manifest.cluster_id, now, how.is_dry_run).await?;
+    let mut backup = Backup::open_for(location, &manifest.cluster_id, now, how.is_dry_run).await?;
     (manifest.generation, manifest.started_ms) = (backup.next_generation(), now.0);
     manifest.selection = how.selection.clone();
     if !how.is_dry_run {

@@ -9,7 +9,7 @@ use store::Store;
 
 async fn with_generations(path: &Path, count: u32) -> Backup {
     let mut backup =
-        Backup::open_for(Place::Directory(path.to_owned()), "cluster", Timestamp(0), false).await.unwrap();
+        Backup::open_for(Location::Directory(path.to_owned()), "cluster", Timestamp(0), false).await.unwrap();
     for generation in 1..=count {
         backup.commit(&Manifest { generation, ..Manifest::default() }, &[]).await.unwrap();
     }
@@ -28,7 +28,7 @@ fn topics(segments: Vec<Segment>) -> Vec<Topic> {
 async fn a_later_format_is_refused_with_its_remedy() {
     let directory = tempfile::tempdir().unwrap();
     fs::write(directory.path().join(INDEX), format!("{INDEX} {} anything\n", FORMAT + 1)).unwrap();
-    let refusal = Backup::open(Place::Directory(directory.path().to_owned())).await.unwrap_err();
+    let refusal = Backup::open(Location::Directory(directory.path().to_owned())).await.unwrap_err();
     assert!(
         matches!(&refusal, BackupError::Refused(text) if text.contains("use a later release")),
         "{refusal}"
@@ -100,11 +100,11 @@ struct Stepped {
 const STEPS: usize = 4;
 
 impl Stepped {
-    async fn step(&mut self, place: &Place) -> Outcome {
+    async fn step(&mut self, location: &Location) -> Outcome {
         self.steps += 1;
         let Some(backup) = &mut self.backup else {
             let backup =
-                self.backup.insert(Backup::open_for(place.clone(), "cluster", Timestamp(0), false).await?);
+                self.backup.insert(Backup::open_for(location.clone(), "cluster", Timestamp(0), false).await?);
             backup.remove_unused().await?;
             let earlier = backup.unfinished().await?.or(backup.manifest(None).await.ok());
             self.segments =
@@ -146,13 +146,13 @@ async fn in_any_order_of_three_runs_a_bucket_has_whole_generations_and_the_lates
     interleavings(&[], &mut all);
     assert_eq!(all.len(), 5_775);
     for order in all {
-        let place = Place::Bucket(Store::in_memory("s3://b/x".parse().unwrap()));
+        let location = Location::Bucket(Store::in_memory("s3://b/x".parse().unwrap()));
         let mut runs = [false, true, false]
             .map(|is_full| Some(Stepped { is_full, steps: 0, backup: None, segments: Vec::new() }));
         let mut commits = 0;
         for at in &order {
             let Some(run) = &mut runs[*at] else { continue };
-            match run.step(&place).await {
+            match run.step(&location).await {
                 Ok(()) => commits += u32::from(run.steps == 3),
                 // A run that has committed may find its manifest removed by a later one.
                 Err(error)
@@ -162,7 +162,7 @@ async fn in_any_order_of_three_runs_a_bucket_has_whole_generations_and_the_lates
                 }
                 Err(error) => panic!("{order:?}: {error}"),
             }
-            let backup = Backup::open(place.clone()).await.unwrap();
+            let backup = Backup::open(location.clone()).await.unwrap();
             assert_eq!(backup.generations(), Vec::from_iter((commits > 0).then_some(commits)), "{order:?}");
             assert_eq!(backup.verify(&backup.generations(), &|_| {}).await, Ok(Vec::new()), "{order:?}");
         }
@@ -182,7 +182,7 @@ impl Runs {
 
     async fn begin(&mut self) -> Backup {
         self.now.0 += 3_600_000;
-        Backup::open_for(Place::Bucket(self.store.clone()), "cluster", self.now, false).await.unwrap()
+        Backup::open_for(Location::Bucket(self.store.clone()), "cluster", self.now, false).await.unwrap()
     }
 
     /// Returns the note on spared objects.
@@ -246,8 +246,9 @@ async fn a_reverted_index_is_reported_and_loses_no_generation() {
         let backup = runs.begin().await;
         let during = runs.store.get(INDEX).await.unwrap().unwrap().0;
         Runs::finish(backup, 10).await;
-        let doubt =
-            async || Backup::open(Place::Bucket(runs.store.clone())).await.unwrap().doubt_about_index().await;
+        let doubt = async || {
+            Backup::open(Location::Bucket(runs.store.clone())).await.unwrap().doubt_about_index().await
+        };
         assert_eq!(doubt().await, None);
         runs.store.put(INDEX, vec![if is_from_its_run { during } else { before }]).await.unwrap();
         assert!(doubt().await.unwrap().contains("lacks generation 2"));

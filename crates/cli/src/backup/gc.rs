@@ -4,9 +4,9 @@ use super::tiers::store_among;
 use super::timestamp;
 use crate::connect::{Done, Failure, block_on};
 use crate::output::{Json, Output, show, table};
-use backup::{OrphanRun, OrphanStatus, Orphans, Tiers};
 use clap::Args;
 use indicatif::HumanBytes;
+use salvage::import::{OrphanRun, OrphanStatus, Orphans, Tiers};
 use std::path::PathBuf;
 use store::Store;
 

@@ -1,7 +1,7 @@
 //! `ottla backup …` and `ottla storage import`.
 
 mod gc;
-mod place;
+mod location;
 pub(crate) mod tiers;
 
 pub(crate) use gc::Gc;
@@ -10,15 +10,13 @@ use crate::clock::now;
 use crate::connect::{Connect, Done, Failure, block_on};
 use crate::decisions::Decisions;
 use crate::output::{Json, Output, note, show, table, time};
-use backup::{
-    BackupError, DeletedSegments, Manifest, Part, Progress, Report, Selection, Source, TopicReport,
-    Unverified,
-};
+use backup::{BackupError, Manifest, Part, Progress, Report, Selection, TopicReport};
 use base::Timestamp;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
 use indicatif::{HumanBytes, ProgressBar, ProgressStyle};
-use place::PlaceArguments;
+use location::LocationArguments;
+use salvage::import::{DeletedSegments, Source, Unverified};
 use std::cell::Cell;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
@@ -54,7 +52,7 @@ struct Topics {
 #[derive(Debug, Args)]
 pub(crate) struct Create {
     #[command(flatten)]
-    place: PlaceArguments,
+    location: LocationArguments,
     #[command(flatten)]
     topics: Topics,
     /// Leave out these parts, separated by commas.
@@ -79,7 +77,7 @@ pub(crate) struct Create {
 #[derive(Debug, Args)]
 pub(crate) struct List {
     #[command(flatten)]
-    place: PlaceArguments,
+    location: LocationArguments,
     #[arg(long, value_enum, default_value_t)]
     output: Output,
 }
@@ -88,7 +86,7 @@ pub(crate) struct List {
 #[derive(Debug, Args)]
 pub(crate) struct Verify {
     #[command(flatten)]
-    place: PlaceArguments,
+    location: LocationArguments,
     /// Check and show only this generation. Default: check all, and show the latest.
     #[arg(long, value_name = "N")]
     generation: Option<u32>,
@@ -100,7 +98,7 @@ pub(crate) struct Verify {
 #[derive(Debug, Args)]
 pub(crate) struct Restore {
     #[command(flatten)]
-    place: PlaceArguments,
+    location: LocationArguments,
     /// The generation to restore. Default: the latest.
     #[arg(long, value_name = "N")]
     generation: Option<u32>,
@@ -193,8 +191,8 @@ impl Backup {
     }
 }
 
-async fn open(place: backup::Place) -> Result<backup::Backup, BackupError> {
-    let backup = backup::Backup::open(place).await?;
+async fn open(location: backup::Location) -> Result<backup::Backup, BackupError> {
+    let backup = backup::Backup::open(location).await?;
     if let Some(warning) = backup.doubt_about_index().await {
         note(&format!("warning: {warning}"));
     }
@@ -209,9 +207,9 @@ impl Create {
             keep: self.keep,
             is_dry_run: self.dry_run,
         };
-        let (place, meter) = (self.place.resolve()?, Meter::new());
+        let (location, meter) = (self.location.resolve()?, Meter::new());
         let report =
-            backup::create(self.connect.settings()?, place, &how, timestamp(), &|step| meter.show(step))
+            backup::create(self.connect.settings()?, location, &how, timestamp(), &|step| meter.show(step))
                 .await?;
         drop(meter);
         let outcome = if self.dry_run { "would be added; nothing was written" } else { "is complete" };
@@ -222,7 +220,7 @@ impl Create {
 
 impl List {
     async fn run(self) -> Done {
-        let backup = open(self.place.resolve()?).await?;
+        let backup = open(self.location.resolve()?).await?;
         let (mut rows, mut damage) = (Vec::new(), None);
         for generation in backup.generations() {
             match backup.manifest(Some(generation)).await {
@@ -262,7 +260,7 @@ impl List {
 
 impl Verify {
     async fn run(self) -> Done {
-        let backup = open(self.place.resolve()?).await.map_err(unhealthy)?;
+        let backup = open(self.location.resolve()?).await.map_err(unhealthy)?;
         let mut report = backup.manifest(self.generation).await.map_err(unhealthy)?.report();
         let (generations, meter) =
             (self.generation.map_or_else(|| backup.generations(), |one| vec![one]), Meter::new());
@@ -278,10 +276,10 @@ impl Verify {
         if report.failures.is_empty() {
             return Ok(());
         }
-        let path = self.place.path.to_string_lossy();
+        let path = self.location.path.to_string_lossy();
         Err(Failure::unhealthy(format!(
             "{path} is damaged; `ottla backup create {} --full`, with your usual options, adds a generation that needs none of its files. `--generation` verifies that alone, and `--keep` removes the damaged ones",
-            server::stopped::shell_word(&path)
+            salvage::node::shell_word(&path)
         )))
     }
 }
@@ -295,7 +293,7 @@ impl Restore {
             partitions: self.partitions.into_iter().collect(),
             ..self.target.how(&self.skip)?
         };
-        let backup = open(self.place.resolve()?).await?;
+        let backup = open(self.location.resolve()?).await?;
         let manifest = backup.manifest(self.generation).await?;
         backup.require_topics(&manifest, &how.selection.topics).await?;
         if self.generation.is_none() && how.selection.topics.is_empty() {
@@ -319,7 +317,7 @@ impl Import {
     pub(crate) fn run(self) -> Done {
         let (how, meter) = (self.target.how(&[])?, Meter::new());
         let (urls, paths): (Vec<_>, Vec<_>) =
-            self.paths.into_iter().partition(|path| place::scheme(path).is_some());
+            self.paths.into_iter().partition(|path| location::scheme(path).is_some());
         tiers::refuse_stores(&paths)?;
         if self.like_original && urls.is_empty() {
             return Err(Failure::usage("--like-original needs the URL of the topic's tier"));
@@ -329,7 +327,7 @@ impl Import {
         }
         let describe =
             async { Ok(backup::describe_originals(self.target.connect.settings()?, &how.selection).await?) };
-        let import = backup::Import {
+        let import = salvage::import::Import {
             originals: self.like_original.then(|| block_on(describe)).transpose()?,
             unverified: match (self.include_unverified || self.orphans.is_some(), self.skip_unverified) {
                 (true, _) => Unverified::Include,

@@ -1,11 +1,12 @@
 //! `ottla storage verify URL`, and the source of `ottla storage import URL`.
 
-use super::place::{bad_url, open, scheme};
+use super::location::{bad_url, open, scheme};
 use super::{Meter, timestamp};
 use crate::connect::{Done, Failure};
 use crate::output::{Json, Output, show, table, time};
-use backup::{DeletedSegments, Selection, Source, TieredPartition, Tiers};
+use backup::Selection;
 use indicatif::HumanBytes;
+use salvage::import::{DeletedSegments, Source, TieredPartition, Tiers};
 use std::path::PathBuf;
 use store::{Location, Store};
 
@@ -35,7 +36,7 @@ pub(super) fn refuse_stores(paths: &[PathBuf]) -> Done {
     }
 }
 
-pub(super) async fn source(store: Store, how: &backup::Import, meter: &Meter) -> Done<Source> {
+pub(super) async fn source(store: Store, how: &salvage::import::Import, meter: &Meter) -> Done<Source> {
     if how.deleted == DeletedSegments::Include && !how.paths.is_empty() {
         return Err(Failure::usage(
             "a tier decides where its topic begins: import deleted segments without the URL, and with --accept-gaps",

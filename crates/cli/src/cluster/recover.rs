@@ -5,7 +5,7 @@ use crate::output::say;
 use crate::storage::examine;
 use base::Uuid;
 use clap::Args;
-use server::stopped::{self, PlannedChange, StoppedNode};
+use salvage::node::{self, PlannedChange, StoppedNode};
 use std::path::PathBuf;
 
 /// `ottla cluster recover`
@@ -59,7 +59,7 @@ impl Recover {
             return Ok(node.plan_rejoin(quorum, self.discard_newer_metadata)?);
         }
         let source = self.metadata_from.as_deref().map(StoppedNode::open).transpose()?;
-        let how = stopped::Recover {
+        let how = node::Recover {
             lost: self.lost.as_deref(),
             source: source.as_ref(),
             discards_newer: self.discard_newer_metadata,

@@ -93,7 +93,7 @@ impl Reset {
             let file = self.save(&plan.changes)?;
             let members = if self.live { Members::Rebalance } else { Members::Reject };
             let file = file.to_string_lossy();
-            let [group, file] = [&*self.name, &file].map(server::stopped::shell_word);
+            let [group, file] = [&*self.name, &file].map(salvage::node::shell_word);
             note(&format!("undo: ottla group reset {group} --from-file {file}"));
             plan.apply(&admin, members).await.map_err(failure)?;
         }

@@ -65,10 +65,10 @@ pub(crate) async fn watch(shared: Arc<Shared>, directory: PathBuf, clock: Clock)
 }
 
 /// Adds a loss to the file of a stopped node.
-pub(crate) fn record(directory: PathBuf, subject: &str, finding: Finding) -> Result<(), String> {
+pub fn record(directory: PathBuf, subject: &str, finding: Finding) -> Result<(), String> {
     let mut ledger = Ledger::open(directory);
     ledger.new.push(((Check::Damage, subject.to_owned()), finding));
-    ledger.update(Clock::new().now().wall);
+    ledger.update(Clock::wall());
     ledger.failure.map_or(Ok(()), Err)
 }
 

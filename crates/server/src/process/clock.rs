@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// The process's clock: monotonic time counts from its creation.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Clock {
+pub struct Clock {
     start: std::time::Instant,
 }
 
@@ -23,6 +23,12 @@ impl Clock {
         Now { mono: Instant::from_nanos(nanos), wall: Timestamp(millis) }
     }
 
+    /// The time of day.
+    #[must_use]
+    pub fn wall() -> Timestamp {
+        Self::new().now().wall
+    }
+
     /// How long it is until `at`.
     pub(crate) fn until(&self, at: Instant) -> Duration {
         Duration::from_nanos(at.since(self.now().mono).as_nanos())
@@ -30,7 +36,7 @@ impl Clock {
 }
 
 /// Random bytes from the system.
-pub(crate) fn entropy<const N: usize>() -> std::io::Result<[u8; N]> {
+pub fn entropy<const N: usize>() -> std::io::Result<[u8; N]> {
     let mut bytes = [0u8; N];
     let mut filled = 0;
     while filled < bytes.len() {

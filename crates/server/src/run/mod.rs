@@ -305,7 +305,7 @@ impl Process {
         boot: &Boot,
         lifecycle: &mut Lifecycle,
     ) -> Result<Option<Box<Booted>>, ServerError> {
-        crate::stopped::replay_moved(self.config.log.dirs().map(AsRef::as_ref));
+        crate::disk::journals::replay_moved(self.config.log.dirs().map(AsRef::as_ref));
         loop {
             let founding = match broker::open(boot.clone(), self.clock.now()).map_err(failed)? {
                 OpenedDirectory::Node(booted) => {

@@ -11,5 +11,6 @@ mod upstream;
 mod worker;
 
 pub(crate) use script::{Scripts, run_script};
-pub(crate) use supervisor::{STORES, start};
+pub use supervisor::STORES;
+pub(crate) use supervisor::start;
 pub(crate) use worker::{Node, Registry};

@@ -19,7 +19,7 @@ use tokio::task::JoinHandle;
 /// How often the metadata is looked at.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 /// The folder of the data directory with a local store for each state topic, by its id.
-pub(crate) const STORES: &str = "sql";
+pub const STORES: &str = "sql";
 /// The folder in that one with the indexes.
 const INDEXES: &str = "indexes";
 

@@ -1,0 +1,72 @@
+//! Keeps SQL jobs and the schema registry from computing wrong results after a repair of their topics.
+
+use super::StoppedNode;
+use broker::health::Finding;
+use cluster::config::{SCHEMA_IDS_KEY, SchemaIds, SqlJob};
+use cluster::{Image, SCHEMAS_TOPIC};
+use seglog::stopped::{Filling, Verified};
+use server::ServerError;
+use std::io::ErrorKind;
+use wire::record::RecordFields;
+
+impl StoppedNode {
+    /// Repairs a log in the directory `at`. The gaps in a job's state get a record that makes the job fail until it is rebuilt.
+    pub(super) fn repair_log(
+        &mut self,
+        (log, at): (&Verified, usize),
+        filling: Filling<'_>,
+        image: &Image,
+    ) -> Result<(), ServerError> {
+        if log.name.topic() == SCHEMAS_TOPIC {
+            // The ids show only the loss of the newest schemas.
+            let finding = Finding::warning(
+                format!("A repair has left a gap in {SCHEMAS_TOPIC}, so schemas may be missing"),
+                "Import them with their ids, from a backup or from their producers",
+            );
+            server::record_past_loss(self.path.clone(), SCHEMAS_TOPIC, finding).map_err(ServerError)?;
+        }
+        let Some(job) = job_of(image, &log.name.to_string()) else {
+            return self.nth_mut(at).repair_with(log, filling).map_err(|error| self.failure(error));
+        };
+        // With its cache, the job would not read that record.
+        let cache = self.path.join(server::JOB_STORES).join(&job.state_topic_id);
+        match std::fs::remove_dir_all(&cache) {
+            Err(error) if error.kind() != ErrorKind::NotFound => {
+                return Err(ServerError(format!("{}: {error}", cache.display())));
+            }
+            Ok(()) | Err(_) => {}
+        }
+        let value = jobs::state_gap::value(&job.definition);
+        let notice =
+            RecordFields { key: Some(&jobs::state_gap::KEY), value: Some(&value), ..Default::default() };
+        self.nth_mut(at)
+            .repair_with(log, Filling { notice: Some(&notice), ..filling })
+            .map_err(|error| self.failure(error))
+    }
+}
+
+/// What else is lost with records of a partition.
+pub(super) fn warning(image: &Image, partition: &str) -> Option<String> {
+    if let Some(job) = job_of(image, partition) {
+        return Some(format!(
+            "the job {} loses state: after the start, run its statement with `ottla sql --rebuild`",
+            job.name
+        ));
+    }
+    if partition.strip_suffix("-0") != Some(SCHEMAS_TOPIC) {
+        return None;
+    }
+    let ids = match SchemaIds::of(image).0.is_empty() {
+        true => format!(
+            "The highest id is unknown: before clients register schemas, run `ottla config set --brokers {SCHEMA_IDS_KEY}=.:ID` with an ID above all that were used"
+        ),
+        false => "Their ids are not assigned again".to_owned(),
+    };
+    Some(format!(
+        "schemas may be lost, and records that use them cannot be decoded until they are imported with their ids. {ids}"
+    ))
+}
+
+fn job_of(image: &Image, partition: &str) -> Option<SqlJob> {
+    SqlJob::of(image, partition.strip_prefix(&SqlJob::state_topic_name(""))?.strip_suffix("-0")?)
+}
