@@ -2,8 +2,7 @@
 
 use crate::connect::{Done, Failure};
 use clap::Args;
-use salvage::node::{Decision, Verdict};
-use wire::record::EndTxn;
+use salvage::{Decision, Verdict};
 
 #[derive(Debug, Args)]
 pub(crate) struct Decisions {
@@ -36,17 +35,5 @@ impl Decisions {
             }
         }
         Ok(decisions)
-    }
-
-    pub(crate) fn for_import(&self) -> Done<Vec<salvage::import::Decision>> {
-        let converted = |Decision { transaction, verdict }| {
-            let end = match verdict {
-                Verdict::Commit => Some(EndTxn::Commit),
-                Verdict::Abort => Some(EndTxn::Abort),
-                Verdict::Continue => None,
-            };
-            salvage::import::Decision { transaction, end }
-        };
-        Ok(self.checked()?.into_iter().map(converted).collect())
     }
 }

@@ -4,5 +4,8 @@
 //! tiered storage into the manifest of a backup, which a running cluster then restores.
 #![forbid(unsafe_code)]
 
+mod decision;
 pub mod import;
 pub mod node;
+
+pub use decision::{Decision, Verdict};

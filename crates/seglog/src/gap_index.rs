@@ -116,6 +116,12 @@ impl GapIndex {
         Self::open_as(OpenMode::Read, disk, dir, base).ok()
     }
 
+    /// The same if `disk` is the partition's directory.
+    pub(crate) fn open_in(disk: &dyn Disk, base: i64) -> Option<Self> {
+        let file = disk.open(&segment_file(base, FileKind::GapIndex, Stage::Live), OpenMode::Read).ok()?;
+        Self::of_file(file, base).ok()
+    }
+
     /// An empty one for the active segment.
     pub(crate) fn create(disk: &dyn Disk, dir: &str, base: i64) -> Result<Self, DiskError> {
         Self::open_as(OpenMode::Replace, disk, dir, base)
@@ -324,8 +330,7 @@ impl<'d> GapWriter<'d> {
 
 /// The positions of the batches that contradict the gap index of the segment at `base`, whose successor begins at `until`. The root of
 /// `disk` is a partition's directory.
-#[must_use]
-pub fn shifted_batches(disk: &dyn Disk, base: i64, until: Option<i64>) -> Vec<u64> {
+pub(crate) fn shifted_batches(disk: &dyn Disk, base: i64, until: Option<i64>) -> Vec<u64> {
     let open = |kind| disk.open(&segment_file(base, kind, Stage::Live), OpenMode::Read).ok();
     let Some((index, segment)) = open(FileKind::GapIndex).zip(open(FileKind::Log)) else { return Vec::new() };
     let mut check = GapCheck::new(GapIndex::of_file(index, base).ok(), segment.length().unwrap_or(0), until);

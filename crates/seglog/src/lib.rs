@@ -26,7 +26,6 @@ pub mod text;
 pub use aborted::AbortedTransaction;
 pub use compact::{CompactError, Compacted, CompactionJob, PassRules, SteppedPass};
 pub use epochs::{EpochCache, EpochEnd};
-pub use gap_index::shifted_batches;
 pub use index::TimePoint;
 pub use log::{
     AppendError, Appended, Candidate, CheckpointDone, CheckpointJob, CopyBound, DeleteJob, Flaw, Inventory,

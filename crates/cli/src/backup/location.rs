@@ -4,7 +4,7 @@ use crate::connect::{Done, Failure};
 use backup::{BackupError, Location};
 use clap::Args;
 use std::path::{Path, PathBuf};
-use store::{Location, Settings, Store};
+use store::{Settings, Store};
 
 #[derive(Debug, Args)]
 pub(super) struct LocationArguments {
@@ -41,7 +41,7 @@ impl LocationArguments {
 }
 
 /// A store with the provider's usual variables.
-pub(super) fn open(location: Location, allows_instance_credentials: bool) -> Done<Store> {
+pub(super) fn open(location: store::Location, allows_instance_credentials: bool) -> Done<Store> {
     let variables = std::env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
     let settings = Settings { variables: variables.collect(), allows_instance_credentials };

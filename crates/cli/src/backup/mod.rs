@@ -336,7 +336,7 @@ impl Import {
             },
             orphans: self.orphans,
             paths,
-            decisions: self.decisions.for_import()?,
+            decisions: self.decisions.checked()?,
             renames: how.new_name.is_some(),
             configs: how.configs.clone(),
             selection: how.selection.clone(),

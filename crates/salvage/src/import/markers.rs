@@ -1,21 +1,13 @@
 //! Writes the markers that an import lacks. A transaction whose marker is in a gap would otherwise get the outcome of
 //! its producer's next one, or be aborted.
 
+use crate::decision::Decision;
 use backup::{BackupError, Outcome, Partition, Segment};
 use base::Timestamp;
-use seglog::{AbortedTransaction, marker_of};
+use seglog::AbortedTransaction;
 use std::collections::BTreeMap;
 use std::ops::Range;
-use wire::record::{Batch, BatchHeader, EndTxn, EndTxnMarker};
-
-/// What the operator decides about transactions whose outcome is unknown.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Decision {
-    /// Its partition and first offset, as in `orders-0@42`. `None` for all without a decision of their own.
-    pub transaction: Option<String>,
-    /// `None` leaves it to the producer's next marker.
-    pub end: Option<EndTxn>,
-}
+use wire::record::{BatchHeader, EndTxn, EndTxnMarker};
 
 /// The first offsets of an object's aborted transactions, by producer and marker. Its other transactions are committed.
 pub(crate) struct Aborts(BTreeMap<(i64, i64), i64>);
@@ -77,9 +69,9 @@ impl Transactions {
         self.gaps.push(offsets);
     }
 
-    /// `aborts` are those of the batch's object, if its footer is known.
-    pub(crate) fn batch(&mut self, batch: &Batch<'_>, aborts: Option<&Aborts>) {
-        let (header, next) = (*batch.header(), Some(batch.header().base_offset));
+    /// `marker` is the outcome in a control batch. `aborts` are those of the batch's object, if its footer is known.
+    pub(crate) fn batch(&mut self, &header: &BatchHeader, marker: Option<EndTxn>, aborts: Option<&Aborts>) {
+        let next = Some(header.base_offset);
         let is_control = header.attributes.is_control();
         if is_control && !header.has_producer() {
             let cut = std::mem::take(&mut self.open).into_values().filter(|open| open.is_cut);
@@ -89,7 +81,7 @@ impl Transactions {
             return;
         }
         let end = match is_control {
-            true => marker_of(batch).map(|marker| marker.end),
+            true => marker,
             false => aborts.map(|aborts| if aborts.has(&header) { EndTxn::Abort } else { EndTxn::Commit }),
         };
         let mut own = Transaction {
@@ -195,12 +187,13 @@ impl Markers {
     fn outcome(&mut self, id: &str, torn: &Transaction) -> Option<EndTxn> {
         let applies =
             |it: &Decision| torn.end.is_none() && it.transaction.as_ref().is_none_or(|own| own == id);
-        let rank = |it: &Decision| (it.transaction.is_some(), it.end.is_none() == torn.next.is_some());
+        let rank =
+            |it: &Decision| (it.transaction.is_some(), it.verdict.marker().is_none() == torn.next.is_some());
         if let Some((decision, is_applied)) =
             self.decisions.iter_mut().filter(|(it, _)| applies(it)).max_by_key(|(it, _)| rank(it))
         {
             *is_applied = true;
-            return decision.end;
+            return decision.verdict.marker();
         }
         if torn.end.is_none() {
             let (producer, last) = (torn.last.producer_id, torn.last.last_offset().0);

@@ -10,7 +10,6 @@ mod source;
 mod tiers;
 mod unverified;
 
-pub use markers::Decision;
 pub use options::{DeletedSegments, Import};
 pub use source::Source;
 pub use tiers::Tiers;

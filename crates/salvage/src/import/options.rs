@@ -1,7 +1,7 @@
 //! What an import covers, and the choices that the operator has made for it.
 
-use super::markers::Decision;
 use super::unverified::Unverified;
+use crate::decision::Decision;
 use backup::{Manifest, Selection, is_job_state};
 use cluster::config::Overrides;
 use std::path::PathBuf;

@@ -2,31 +2,10 @@
 
 use super::tiered::{Tier, TierAccess};
 use super::{Repair, StoppedNode};
+use crate::decision::{Decision, Verdict};
 use seglog::stopped::{LostMarker, Verified};
 use server::ServerError;
-use std::fmt;
 use wire::record::EndTxn;
-
-/// What the operator decides about transactions whose outcome is unknown.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Decision {
-    /// Its partition and first offset, as in `orders-0@42`. `None` for all without a decision of their own: a commit or an abort
-    /// then applies to those that have ended in a gap, and [`Verdict::Continue`] to those that may have.
-    pub transaction: Option<String>,
-    /// What becomes of it.
-    pub verdict: Verdict,
-}
-
-/// What a [`Decision`] does.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Verdict {
-    /// Writes a commit marker into the gap.
-    Commit,
-    /// Writes an abort marker.
-    Abort,
-    /// Writes none, so the producer's next marker applies.
-    Continue,
-}
 
 const NEEDS_TIER: &str = "it may have lost the markers of transactions whose outcomes only its tier has. Add --tier with the brokers' \
     ottla.remote.storage.url, or --without-tier if the store is lost";
@@ -99,10 +78,8 @@ impl Markers {
         let general = decisions
             .iter()
             .find(|it| it.transaction.is_none() && (it.verdict != Verdict::Continue) == has_ended);
-        let decision = own.or(general).filter(|decision| match decision.verdict {
-            Verdict::Commit => marker.decide(EndTxn::Commit, &self.restored),
-            Verdict::Abort => marker.decide(EndTxn::Abort, &self.restored),
-            Verdict::Continue => !has_ended,
+        let decision = own.or(general).filter(|decision| {
+            decision.verdict.marker().map_or(!has_ended, |end| marker.decide(end, &self.restored))
         });
         let subject = format!("the transaction {id} of producer {}", marker.producer);
         let otherwise = match marker.otherwise {
@@ -140,26 +117,5 @@ impl Markers {
         }
         (!self.undecided.is_empty())
             .then(|| format!("it needs decisions.\n  {}", self.undecided.join("\n  ")))
-    }
-}
-
-impl Decision {
-    /// Whether both cannot apply.
-    #[must_use]
-    pub fn contradicts(&self, other: &Self) -> bool {
-        let have_other_subjects = self.transaction != other.transaction
-            || (self.transaction.is_none() && [self.verdict, other.verdict].contains(&Verdict::Continue));
-        self.verdict != other.verdict && !have_other_subjects
-    }
-}
-
-impl fmt::Display for Decision {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let option = match self.verdict {
-            Verdict::Commit => "--commit",
-            Verdict::Abort => "--abort",
-            Verdict::Continue => "--continue",
-        };
-        write!(f, "{option} {}", self.transaction.as_deref().unwrap_or("all"))
     }
 }

@@ -14,7 +14,6 @@ mod tiered;
 
 pub use broker::health::shell_word;
 pub use examination::{Examination, Progress};
-pub use markers::{Decision, Verdict};
 pub use recover::{PlannedChange, Recover};
 pub use repair::{Repair, Step};
 pub use tiered::{TierAccess, TierStore};

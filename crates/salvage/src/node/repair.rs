@@ -3,7 +3,8 @@
 use super::coordinators::Forgotten;
 use super::examination::Elsewhere;
 use super::tiered::{TierAccess, tier_of};
-use super::{Decision, Examination, StoppedNode, dependents, shell_word};
+use super::{Examination, StoppedNode, dependents, shell_word};
+use crate::decision::Decision;
 use base::BrokerId;
 use broker::{MetadataRepair, StoppedCatalog, StoppedMetadata};
 use cluster::config::PRODUCER_ID_FLOOR_KEY;

@@ -4,14 +4,13 @@
 //! A producer snapshot or a later epoch shows that a transaction has ended. The transaction index shows whether it was aborted.
 
 use super::evidence::{Aborts, Evidence};
-use super::{Begin, Loss, Piece, StoppedDir, StoppedError, Verified, WholeBatch};
+use super::{Begin, Loss, Piece, StoppedDir, StoppedError, Verified};
 use crate::disk::DiskError;
 use crate::producer::ProducerStates;
-use crate::scan::marker_of;
 use base::{ProducerEpoch, ProducerId, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Range, RangeInclusive};
-use wire::record::{Batch, BatchHeader, EndTxn, EndTxnMarker};
+use wire::record::{BatchHeader, EndTxn, EndTxnMarker};
 
 /// A transaction that was open where a loss begins, and whose marker is or may be lost. Records that follow an earlier loss
 /// count as another transaction, unless they are known to continue it.
@@ -164,7 +163,7 @@ impl StoppedDir {
             match piece {
                 Piece::Batch(batch) => {
                     reach(&mut search, batch.header.base_offset)?;
-                    let end = search.is_in_doubt(&batch.header).then(|| outcome_of(&batch)).transpose()?;
+                    let end = search.is_in_doubt(&batch.header).then(|| batch.outcome()).transpose()?;
                     search.batch(&batch.header, end.flatten());
                 }
                 Piece::Loss(loss) if self.is_one_data_batch(&dir, loss)? => {}
@@ -183,11 +182,6 @@ impl StoppedDir {
         result.and_then(|()| reach(&mut search, log.offsets.end))?;
         Ok(search.finish())
     }
-}
-
-fn outcome_of(batch: &WholeBatch<'_>) -> Result<Option<EndTxn>, DiskError> {
-    let bytes = batch.header.attributes.is_control().then(|| batch.read()).transpose()?;
-    Ok(bytes.and_then(|bytes| Some(marker_of(&Batch::parse(&bytes).ok()?)?.end)))
 }
 
 impl Search {

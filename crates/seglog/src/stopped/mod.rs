@@ -19,6 +19,7 @@ pub use lineage::Lineage;
 pub use markers::{LostMarker, Spanning};
 pub use refill::Refill;
 pub use repair::Filling;
+pub use walk::verify_segment;
 
 use crate::dir::{
     FlushPoint, FlushPoints, Journaled, LogDir, OpenDirError, PartitionKey, check_format, topic_in,
@@ -27,13 +28,14 @@ use crate::disk::{Disk, DiskError, DiskFile};
 use crate::durable::{read_small, write_small};
 use crate::epochs::EpochCache;
 use crate::names::{self, PartitionName};
+use crate::scan::marker_of;
 use crate::text::{self, DirIdentity};
 use base::{EndOffset, LeaderEpoch, TopicId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::Range;
 use std::sync::{Arc, Mutex, OnceLock};
-use wire::record::{BatchError, BatchHeader};
+use wire::record::{Batch, BatchError, BatchHeader, EndTxn};
 
 /// A data directory that no node uses. None can start on it while this exists.
 #[derive(Debug)]
@@ -250,6 +252,15 @@ impl WholeBatch<'_> {
     pub fn read(&self) -> Result<Vec<u8>, DiskError> {
         let mut bytes = vec![0; usize::try_from(self.header.total_bytes()).unwrap_or(0)];
         self.file.read_at(&mut bytes, self.position).map(|_| bytes)
+    }
+
+    /// The outcome, if it is a transaction marker.
+    ///
+    /// # Errors
+    /// As the disk.
+    pub fn outcome(&self) -> Result<Option<EndTxn>, DiskError> {
+        let bytes = self.header.attributes.is_control().then(|| self.read()).transpose()?;
+        Ok(bytes.and_then(|bytes| Some(marker_of(&Batch::parse(&bytes).ok()?)?.end)))
     }
 }
 

@@ -3,12 +3,14 @@
 use super::segment_file::{SegmentFile, is_compacted, overlap};
 use super::{Begin, DamagedBytes, Loss, Piece, StoppedDir, StoppedError, Verified, WholeBatch};
 use crate::dir::{FlushPoint, PartitionKey};
-use crate::disk::DiskError;
+use crate::disk::{Disk, DiskError, OpenMode};
 use crate::epochs::{EpochCache, Neighbours};
 use crate::gap_index::{GapCheck, GapIndex, Shifted};
 use crate::names::{FileKind, PartitionName, Stage, parse_segment_file};
 use crate::scan::{ChecksumScan, HeaderScan, LocatedBatch, Order, ScanError, is_confirmed};
-use base::LeaderEpoch;
+use base::{LeaderEpoch, TopicId};
+use std::collections::BTreeSet;
+use std::ops::Range;
 use wire::record::{BatchError, BatchHeader};
 
 struct Walk<'v> {
@@ -19,7 +21,8 @@ struct Walk<'v> {
     point: FlushPoint,
     /// That of the last batch.
     epoch: i32,
-    checkpoint: EpochCache,
+    /// `None` if leader epochs are not checked.
+    checkpoint: Option<EpochCache>,
     /// That of the current segment.
     gap_check: GapCheck,
     visit: &'v mut dyn FnMut(Piece<'_>),
@@ -61,24 +64,9 @@ impl StoppedDir {
         // Earlier segments are deleted, although they may still exist.
         let bases = &bases[bases.partition_point(|base| *base <= start).saturating_sub(1)..];
         let offsets = start..bases.first().map_or(start, |first| start.min(*first));
-        let (name, losses) = (name.clone(), Vec::new());
-        let found = Verified {
-            name,
-            topic,
-            offsets,
-            bytes: 0,
-            losses,
-            deleted_damage: Vec::new(),
-            epoch: 0,
-            producer_id: -1,
-            has_transactions: false,
-            compacted_to: 0,
-            epochs: Vec::new(),
-            diverged: None,
-            unindexed: Default::default(),
-        };
+        let found = Verified::empty(name.clone(), topic, offsets);
         let (flushed, point) = (point.map(|point| point.end.0), point.copied().unwrap_or_default());
-        let checkpoint = self.epochs_of(&found.name)?;
+        let checkpoint = Some(self.epochs_of(&found.name)?);
         let is_uncompacted = self.uncompacted.get().zip(topic).is_some_and(|(all, id)| all.contains(&id));
         let may_skip_flush_point = self.was_kafkas || !is_uncompacted || point.end <= point.start;
         let mut walk = Walk {
@@ -105,7 +93,7 @@ impl StoppedDir {
             let size = file.length()?;
             let segment = SegmentFile { file: &*file, base, size, next, next_epoch, may_skip_flush_point };
             walk.gap_check = GapCheck::new(GapIndex::open(&*self.disk, &dir, base), size, next);
-            if !walk.segment(&segment)? {
+            if walk.segment(&segment)?.is_some() {
                 break;
             }
         }
@@ -132,6 +120,62 @@ impl StoppedDir {
             }
         }
         Ok(bases)
+    }
+}
+
+/// Walks one segment of any broker as [`StoppedDir::verify`] does, but without a flush point or a leader epoch checkpoint.
+/// `disk` is the directory of the partition, and `next` the base offset of the following segment.
+///
+/// Returns the bytes after the last whole batch if there is no following segment. All other damage is visited as a loss.
+///
+/// # Errors
+/// As the disk.
+pub fn verify_segment(
+    disk: &dyn Disk,
+    partition: &PartitionName,
+    (base, file): (i64, &str),
+    next: Option<i64>,
+    visit: &mut dyn FnMut(Piece<'_>),
+) -> Result<Option<DamagedBytes>, DiskError> {
+    let file = disk.open(file, OpenMode::Read)?;
+    let size = file.length()?;
+    let mut walk = Walk {
+        // No loss counts as deleted.
+        found: Verified::empty(partition.clone(), None, -1..base),
+        flushed: None,
+        point: FlushPoint::default(),
+        epoch: 0,
+        checkpoint: None,
+        gap_check: GapCheck::new(GapIndex::open_in(disk, base), size, next),
+        visit,
+    };
+    walk.segment(&SegmentFile {
+        file: &*file,
+        base,
+        size,
+        next,
+        next_epoch: None,
+        may_skip_flush_point: true,
+    })
+}
+
+impl Verified {
+    const fn empty(name: PartitionName, topic: Option<TopicId>, offsets: Range<i64>) -> Self {
+        Self {
+            name,
+            topic,
+            offsets,
+            bytes: 0,
+            losses: Vec::new(),
+            deleted_damage: Vec::new(),
+            epoch: 0,
+            producer_id: -1,
+            has_transactions: false,
+            compacted_to: 0,
+            epochs: Vec::new(),
+            diverged: None,
+            unindexed: BTreeSet::new(),
+        }
     }
 }
 
@@ -172,8 +216,8 @@ impl Walk<'_> {
         }
     }
 
-    /// False if the log ends in it, with bytes that were never flushed.
-    fn segment(&mut self, segment: &SegmentFile<'_>) -> Result<bool, DiskError> {
+    /// Returns the bytes with which the log ends in this segment, if nothing shows that they were flushed.
+    fn segment(&mut self, segment: &SegmentFile<'_>) -> Result<Option<DamagedBytes>, DiskError> {
         let mut position = 0;
         while let Some((from, cause)) = self.batches(segment, position)? {
             // These bytes have no offset, but a node cannot open a flushed segment that ends with them.
@@ -197,12 +241,12 @@ impl Walk<'_> {
                 self.gap_check.shifted(&next).map_or(next.header.base_offset, |shifted| shifted.offsets.start)
             });
             let Some(until) = resumes_at.or(bound).filter(|_| self.is_durable()) else {
-                return Ok(false);
+                return Ok(Some(DamagedBytes { segment: segment.base, bytes: from..segment.size, cause }));
             };
             position = next.map_or(segment.size, |next| next.position);
             self.lose(until, Some(DamagedBytes { segment: segment.base, bytes: from..position, cause }));
         }
-        Ok(true)
+        Ok(None)
     }
 
     /// Whether the first whole batch after the damage at a position may have moved into the lost offsets. That leaves a gap after
@@ -262,15 +306,16 @@ impl Walk<'_> {
         segment: &SegmentFile<'_>,
         batch: &LocatedBatch,
     ) -> Result<Option<LeaderEpoch>, DiskError> {
+        let Some(checkpoint) = &self.checkpoint else { return Ok(None) };
         let (header, end) = (&batch.header, batch.header.end_offset());
         let is_unchanged = self.found.bytes > 0 && header.partition_leader_epoch == self.epoch;
-        if is_unchanged || end.0 <= self.found.offsets.start || !self.checkpoint.contradicts(header) {
+        if is_unchanged || end.0 <= self.found.offsets.start || !checkpoint.contradicts(header) {
             return Ok(None);
         }
         let next = segment.after(batch)?;
         let recorded = self.point.last_epoch.filter(|_| end == self.point.end).map(|epoch| epoch.0);
         let after = next.map(|next| next.header.partition_leader_epoch).or(segment.next_epoch).or(recorded);
-        Ok(self.checkpoint.corrected(header, Neighbours { before: Some(self.epoch), after }))
+        Ok(checkpoint.corrected(header, Neighbours { before: Some(self.epoch), after }))
     }
 
     /// Visits whole batches, and returns the position of the first other bytes and what is wrong with them.

@@ -3,30 +3,20 @@
 use super::data_dir::Bounds;
 use super::lineage::Lineage;
 use super::replica::Replica;
+use super::segment_walk::{self, SegmentFile};
 use super::text::read_text;
 use crate::import::markers::Transactions;
 use crate::import::options::{DeletedSegments, Import};
 use backup::{
-    BackupError, Outcome, Partition, Progress, Segment, at, entries, listed, name_of, read_batches,
+    BackupError, Outcome, Partition, Progress, Segment, entries, name_of, read_batches,
 };
-use seglog::disk::RealDisk;
-use seglog::{EpochCache, EpochStart};
+use seglog::stopped::Piece;
+use seglog::{EpochCache, EpochStart, PartitionName};
 use std::fs::File;
 use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
-use wire::record::{BatchHeader, Crc32c, HEADER_BYTES, parse_batches};
-
-/// Where all message formats have their version.
-const MAGIC_POSITION: usize = 16;
-
-/// The bytes of a file after its last whole batch.
-pub(crate) struct Rest {
-    bytes: u64,
-    cause: String,
-    /// They may be what a crash leaves: a batch that the file ends in, or zeros.
-    pub(crate) may_be_torn: bool,
-}
+use wire::record::{BatchError, BatchHeader, Crc32c, HEADER_BYTES, parse_batches};
 
 const LEFTOVER: &str = "If the directory was copied over another copy, the segments before or after the gap can be of a deleted topic";
 
@@ -41,13 +31,13 @@ pub(crate) fn deleted_base_offset(path: &Path) -> Option<i64> {
 }
 
 pub(crate) fn scan(
-    Replica { path: directory, leftovers, .. }: &Replica,
+    Replica { path: directory, name, leftovers, .. }: &Replica,
     mut bounds: Bounds,
     how: &Import,
     notes: &mut Vec<String>,
     progress: &dyn Fn(Progress),
 ) -> Outcome<(Partition, Transactions, Lineage)> {
-    let (all, mut transactions) = (entries_without(directory, leftovers)?, Transactions::default());
+    let all = entries_without(directory, leftovers)?;
     require_no_swap(directory, &all)?;
     let files = segment_files(&all, how.deleted, &mut bounds, notes)?;
     let files = &files[files.partition_point(|(base, _)| *base <= bounds.start).saturating_sub(1)..];
@@ -62,52 +52,34 @@ pub(crate) fn scan(
         None => notes.extend(note_of_start(directory, first, &bounds)),
     }
     let has_gap = bounds.is_start_exact && first > bounds.start && !is_tiered;
-    let mut lineage = Lineage::default();
+    let (transactions, lineage) = Default::default();
+    let mut reader = Reader { partition: name, flushed: bounds.flushed, transactions, lineage, progress };
     let mut gaps = Vec::from_iter(has_gap.then_some(bounds.start..first));
-    for (place, (base, path)) in files.iter().enumerate() {
-        require_no_overlap(partition.segments.last(), &files[place..])?;
-        if *base > partition.end && *base > bounds.cleaned {
-            gaps.push(partition.end..*base);
-            transactions.gap(partition.end..*base);
-        } else if *base > partition.end && transactions.has_open() {
-            notes.push(note_of_cleaned_gap(directory, partition.end, *base));
+    for (index, &(base, path)) in files.iter().enumerate() {
+        if base > partition.end && base > bounds.cleaned {
+            gaps.push(partition.end..base);
+            reader.transactions.gap(partition.end..base);
+        } else if base > partition.end && reader.transactions.has_open() {
+            notes.push(note_of_cleaned_gap(directory, partition.end, base));
         }
         let empty = Segment {
-            path: (*path).to_owned(),
-            ..Segment::after(partition.segments.last(), partition.end.max(*base))
+            path: path.to_owned(),
+            ..Segment::after(partition.segments.last(), partition.end.max(base))
         };
-        let shifted = shifted_batches(directory, &files[place..]);
-        let (segment, rest) = scan_file(empty, &shifted, (&mut transactions, &mut lineage), progress)?;
-        // A failed write may have left bytes behind the last batch of a closed segment.
-        if let Some(rest) = rest.filter(|_| files.get(place + 1).is_none_or(|(next, _)| *next != segment.end))
-        {
-            if place + 1 < files.len() || !rest.may_be_torn || segment.end < bounds.flushed {
-                return Err(BackupError::Damaged(format!(
-                    "{} is damaged at position {}, after offset {}: {}. Import another replica, or a copy that `ottla storage repair` or its broker has repaired",
-                    path.display(),
-                    segment.bytes,
-                    segment.end - 1,
-                    rest.cause
-                )));
-            }
-            notes.push(format!(
-                "{}: the last {} bytes are no whole batch, as after a crash, and are left out",
-                path.display(),
-                rest.bytes
-            ));
-        }
+        let (segment, note) = reader.read(empty, (base, path), &files[index + 1..])?;
+        notes.extend(note);
         partition.end = segment.end;
         partition.segments.extend((segment.bytes > 0).then_some(segment));
     }
     partition.end = partition.end.max(partition.start);
     if bounds.flushed > partition.end {
         gaps.push(partition.end..bounds.flushed);
-        transactions.gap(partition.end..bounds.flushed);
+        reader.transactions.gap(partition.end..bounds.flushed);
     }
     partition.end = partition.end.max(bounds.flushed);
     report_gaps(directory, gaps, how, notes)?;
     notes.extend(note_of_uncommitted(directory, bounds.committed, partition.end));
-    Ok((partition, transactions, lineage))
+    Ok((partition, reader.transactions, reader.lineage))
 }
 
 pub(crate) fn note_of_uncommitted(directory: &Path, committed: Option<i64>, end: i64) -> Option<String> {
@@ -122,14 +94,6 @@ pub(crate) fn note_of_repair(directory: &Path) -> String {
         "{} is imported, and may have gaps from a repair. If another replica has those records, import it too, under another name",
         directory.display()
     )
-}
-
-/// The positions of the batches that have moved within a gap from compaction, in the first of these segments.
-pub(crate) fn shifted_batches(directory: &Path, files: &[(i64, &Path)]) -> Vec<u64> {
-    let ([(base, _), later @ ..], Ok(disk)) = (files, RealDisk::open_root(directory)) else {
-        return Vec::new();
-    };
-    seglog::shifted_batches(&disk, *base, later.first().map(|(next, _)| *next))
 }
 
 /// Empty without a checkpoint.
@@ -171,21 +135,6 @@ pub(crate) fn require_no_swap(directory: &Path, all: &[PathBuf]) -> Outcome {
 
 pub(crate) fn entries_without(directory: &Path, left_out: &[PathBuf]) -> Outcome<Vec<PathBuf>> {
     Ok(entries(directory)?.into_iter().filter(|path| !left_out.contains(path)).collect())
-}
-
-/// Nothing shows which of two overlapping segments is right: compaction even keeps the time of the file that it replaces.
-fn require_no_overlap(before: Option<&Segment>, later: &[(i64, &Path)]) -> Outcome {
-    let Some(Segment { path, end, .. }) = before else { return Ok(()) };
-    let within =
-        later.iter().take_while(|(base, _)| base < end).filter(|(_, file)| first_header(file).is_some());
-    let names = listed(within.map(|(_, file)| name_of(file)));
-    if names.is_empty() {
-        return Ok(());
-    }
-    Err(BackupError::Damaged(format!(
-        "{} overlaps {names}, as when a directory is copied over another copy. Copy it again into an empty folder, or import another replica. Otherwise import one copy without the first file and one without the others, under different names, and compare their records: either can have deleted ones",
-        path.display()
-    )))
 }
 
 fn report_gaps(directory: &Path, gaps: Vec<Range<i64>>, how: &Import, notes: &mut Vec<String>) -> Outcome {
@@ -292,60 +241,66 @@ fn segment_files<'a>(
     }
 }
 
-/// Fills an empty segment with the whole batches at the beginning of its file.
-fn scan_file(
-    mut segment: Segment,
-    shifted: &[u64],
-    (transactions, lineage): (&mut Transactions, &mut Lineage),
-    progress: &dyn Fn(Progress),
-) -> Outcome<(Segment, Option<Rest>)> {
-    let path = segment.path.clone();
-    let file = File::open(&path).map_err(at(&path))?;
-    let (size, mut crc) = (file.metadata().map_err(at(&path))?.len(), Crc32c::new());
-    let (mut rest, mut batches) = (None, bytes::Bytes::new());
-    while segment.bytes < size && rest.is_none() {
-        batches = read_batches(&file, segment.bytes, size, batches).map_err(at(&path))?;
-        if batches.is_empty() {
-            rest = Some(unreadable(&file, &segment, size)?);
-        }
-        for batch in parse_batches(&batches).map_while(Result::ok) {
-            let header = batch.header();
-            let cause = match header.check().and_then(|()| batch.check_crc()) {
-                Err(error) => error.to_string(),
-                Ok(()) if header.base_offset < segment.end || shifted.contains(&segment.bytes) => {
-                    format!("the next batch has the offset {}", header.base_offset)
-                }
-                Ok(()) => {
-                    crc.update(&header.crc.to_be_bytes());
-                    segment.add(header);
-                    lineage.add(header);
-                    transactions.batch(&batch, None);
-                    continue;
-                }
-            };
-            let bytes = size - segment.bytes;
-            rest = Some(Rest { bytes, cause, may_be_torn: false });
-            break;
-        }
-        progress(Progress::Bytes(batches.len() as u64));
-    }
-    Ok((Segment { crc32c: crc.finish(), ..segment }, rest))
+/// Reads the segments of a replica in order.
+struct Reader<'a> {
+    partition: &'a PartitionName,
+    /// The records before it were on the disk.
+    flushed: i64,
+    transactions: Transactions,
+    lineage: Lineage,
+    progress: &'a dyn Fn(Progress),
 }
 
-/// Why no batch can be read behind those of a segment.
-pub(crate) fn unreadable(file: &File, segment: &Segment, size: u64) -> Outcome<Rest> {
-    let (mut head, bytes) = ([0; HEADER_BYTES], size - segment.bytes);
-    let read = file.read_at(&mut head, segment.bytes).map_err(at(&segment.path))?;
-    let is_blank = head == [0; HEADER_BYTES];
-    if read > MAGIC_POSITION && !is_blank && head[MAGIC_POSITION] < 2 {
-        return Err(BackupError::Refused(format!(
-            "{} is damaged at position {}, or has records in a format from before Kafka 0.11. Copy such a topic with a consumer and a producer",
-            segment.path.display(),
-            segment.bytes
-        )));
+impl Reader<'_> {
+    /// Fills an empty segment with the batches of its file. Fails at damage, unless it loses nothing: then there is a note if a
+    /// crash has left it.
+    fn read(
+        &mut self,
+        mut segment: Segment,
+        file: SegmentFile<'_>,
+        later: &[SegmentFile<'_>],
+    ) -> Outcome<(Segment, Option<String>)> {
+        let (path, mut crc, mut loss, mut failure) = (file.1, Crc32c::new(), None, None);
+        let tail = segment_walk::walk(self.partition, file, later, true, |piece| match piece {
+            _ if loss.is_some() => {}
+            Piece::Loss(found) => loss = Some(found.clone()),
+            Piece::Batch(batch) => {
+                let header = &batch.header;
+                crc.update(&header.crc.to_be_bytes());
+                segment.add(header);
+                self.lineage.add(header);
+                match batch.outcome() {
+                    Ok(outcome) => self.transactions.batch(header, outcome, None),
+                    Err(error) => failure = Some(error),
+                }
+                (self.progress)(Progress::Bytes(header.total_bytes()));
+            }
+        })?;
+        if let Some(error) = failure {
+            return Err(BackupError::Refused(format!("{}: {error}", path.display())));
+        }
+        segment.crc32c = crc.finish();
+        let (is_tail, damage) = (loss.is_none(), loss.and_then(|loss| loss.damage).or(tail));
+        let Some(damage) = damage else { return Ok((segment, None)) };
+        let may_be_torn = segment_walk::may_be_torn(path, &damage)?;
+        // A failed write may have left bytes behind the last batch of a closed segment.
+        if segment_walk::bound(later) == Some(segment.end) {
+            return Ok((segment, None));
+        }
+        if is_tail && may_be_torn && segment.end >= self.flushed {
+            let (shown, bytes) = (path.display(), damage.bytes.end - damage.bytes.start);
+            let note = format!(
+                "{shown}: the last {bytes} bytes are no whole batch, as after a crash, and are left out"
+            );
+            return Ok((segment, Some(note)));
+        }
+        let is_cut = matches!(damage.cause, BatchError::Truncated { .. });
+        Err(BackupError::Damaged(format!(
+            "{} is damaged at position {}, after offset {}: {}. Import another replica, or a copy that `ottla storage repair` or its broker has repaired",
+            path.display(),
+            damage.bytes.start,
+            segment.end - 1,
+            if is_cut { "the file ends within a batch".to_owned() } else { damage.cause.to_string() }
+        )))
     }
-    Ok(match BatchHeader::decode(&head[..read]) {
-        Ok(_) => Rest { bytes, cause: "the file ends within a batch".to_owned(), may_be_torn: true },
-        Err(error) => Rest { bytes, cause: error.to_string(), may_be_torn: is_blank || read < HEADER_BYTES },
-    })
 }

@@ -7,4 +7,5 @@ pub(crate) mod lineage;
 pub(crate) mod log;
 pub(crate) mod log_start;
 pub(crate) mod replica;
+pub(crate) mod segment_walk;
 mod text;

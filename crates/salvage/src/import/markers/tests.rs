@@ -1,6 +1,8 @@
 use super::*;
+use crate::Verdict;
 use base::{LastOffset, ProducerId, Rng};
-use wire::record::{BatchBuilder, BatchMeta, RecordFields};
+use seglog::marker_of;
+use wire::record::{Batch, BatchBuilder, BatchMeta, RecordFields};
 
 /// Interleaved transactions of three producers, with one batch per offset. The last ones may stay open.
 fn random_log(rng: &mut Rng) -> (Vec<Vec<u8>>, Vec<AbortedTransaction>) {
@@ -55,14 +57,15 @@ fn imports(seed: u64, has_footers: bool, decides: bool) -> bool {
             continue;
         }
         let batch = Batch::parse(&bytes).unwrap();
-        all.batch(&batch, (has_footers || rng.chance(seed % 3, 3)).then_some(&aborts));
-        expected.extend((marker_of(&batch).is_none() && !aborts.has(batch.header())).then_some(offset));
+        let marker = marker_of(&batch).map(|marker| marker.end);
+        all.batch(batch.header(), marker, (has_footers || rng.chance(seed % 3, 3)).then_some(&aborts));
+        expected.extend((marker.is_none() && !aborts.has(batch.header())).then_some(offset));
         kept.insert(offset, bytes);
     }
     let unknown = all.torn.iter().chain(all.open.values()).filter(|it| decides && it.end.is_none());
     let truth = |it: &Transaction| Decision {
         transaction: Some(format!("t-0@{}", it.first)),
-        end: Some(if aborts.has(&it.last) { EndTxn::Abort } else { EndTxn::Commit }),
+        verdict: if aborts.has(&it.last) { Verdict::Abort } else { Verdict::Commit },
     };
     let (mut markers, mut partition) =
         (Markers::new(&Vec::from_iter(unknown.map(truth))), Partition { end: 60, ..Partition::default() });

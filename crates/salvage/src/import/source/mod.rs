@@ -7,22 +7,20 @@ mod settings;
 mod staleness;
 
 use crate::import::directories::data_dir::{Bounds, DataDir, Witness};
-use crate::import::directories::leftovers::Leftovers;
 use crate::import::directories::replica::{Replica, set_aside};
 use crate::import::directories::{leftovers, log, log_start};
-use crate::import::markers::{Decision, Markers};
+use crate::import::markers::Markers;
 use crate::import::options::{DeletedSegments, Import};
 use crate::import::tiers::report::TieredPartition;
 use crate::import::unverified::{Doubt, Unverified};
 use backup::{
-    BackupError, Manifest, Outcome, Partition, Progress, Selection, Topic, at, entries, is_job_state, listed,
+    BackupError, Manifest, Outcome, Partition, Progress, Selection, Topic, at, entries, listed,
     name_of,
 };
 use base::TopicId;
 use cluster::SCHEMAS_TOPIC;
-use cluster::config::{Mirroring, Overrides};
+use cluster::config::Mirroring;
 use seglog::PartitionName;
-use seglog::dir::parse_retained;
 use seglog::stopped::is_backup_segment;
 use staleness::{Stale, Staleness};
 use std::collections::btree_map::Entry;
@@ -123,10 +121,10 @@ impl Source {
         topics.retain(|name, _| !how.skips(name));
         let mut doubts = Vec::new();
         for replica in topics.values_mut().flatten() {
-            let Leftovers { segments, doubt, note } = leftovers::find(&replica.path, &self.bounds(replica)?)?;
-            replica.leftovers.extend(segments.into_iter().filter(|_| how.unverified == Unverified::Skip));
-            doubts.extend(doubt);
-            self.notes.extend(note);
+            if let Some((segments, doubt)) = leftovers::find(&replica.path, &self.bounds(replica)?)? {
+                replica.leftovers.extend(segments.into_iter().filter(|_| how.unverified == Unverified::Skip));
+                doubts.push(doubt);
+            }
         }
         // A scan would report them as gaps.
         self.notes.extend(how.unverified.decide(&doubts)?);

@@ -8,6 +8,7 @@ use crate::import::markers::{Aborts, Transactions};
 use crate::import::unverified::{Doubt, Unverified};
 use backup::{BackupError, Outcome, Partition, Segment, listed};
 use cluster::tier::TierId;
+use seglog::marker_of;
 use std::ops::Range;
 use tier::{Entry, Manifest};
 use wire::record::{BatchHeader, parse_batches};
@@ -98,7 +99,9 @@ impl<'a> Assembly<'a> {
         parse_batches(batches)
             .map_while(Result::ok)
             .filter(|batch| batch.header().end_offset().0 > self.content.end)
-            .for_each(|batch| self.transactions.batch(&batch, aborts));
+            .for_each(|batch| {
+                self.transactions.batch(batch.header(), marker_of(&batch).map(|it| it.end), aborts)
+            });
         segment.add_all(batches);
         self.content.end = self.content.end.max(segment.end);
         self.content.segments.extend((segment.bytes > 0).then_some(segment));

@@ -5,12 +5,14 @@ use crate::import::directories::data_dir::{Bounds, TierState, Witness};
 use crate::import::directories::divergence::Candidate;
 use crate::import::directories::lineage::Lineage;
 use crate::import::directories::replica::Replica;
+use crate::import::directories::segment_walk::{self, SegmentFile};
 use crate::import::directories::{log, log_start};
 use backup::{BackupError, CHUNK_BYTES, Outcome, Segment, at, entries, read_batches};
 use base::{EndOffset, LeaderEpoch};
 use bytes::Bytes;
 use cluster::tier::{ManifestName, TierId};
-use seglog::EpochCache;
+use seglog::stopped::{Piece, WholeBatch};
+use seglog::{EpochCache, PartitionName};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::ops::Range;
@@ -31,9 +33,10 @@ struct Run {
     is_unverified: bool,
 }
 
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub(crate) struct ReplicaFiles {
     pub(crate) path: PathBuf,
+    name: PartitionName,
     /// Its replica has left the partition, so nothing shows that its records after the tier end were committed.
     pub(crate) is_retained: bool,
     leftovers: Vec<PathBuf>,
@@ -74,20 +77,6 @@ struct History<'a> {
     epochs: EpochCache,
 }
 
-/// How far a file has been read.
-struct Cursor {
-    /// The base offset that the next batch should have.
-    next: i64,
-    /// The last batch is corrupt.
-    has_skipped: bool,
-}
-
-impl Cursor {
-    fn skip(&mut self, batch: &BatchHeader) {
-        *self = Self { next: self.next + i64::from(batch.last_offset_delta) + 1, has_skipped: true };
-    }
-}
-
 pub(crate) fn is_compacted(manifest: &Manifest) -> bool {
     let mut settings = manifest.description.settings.iter();
     manifest.cleaned_to > manifest.start
@@ -111,6 +100,7 @@ impl ReplicaFiles {
         let is_repaired = path.join(seglog::REPAIRS_FILE).is_file();
         Ok(Self {
             path,
+            name: replica.name.clone(),
             is_retained: replica.is_retained,
             leftovers: replica.leftovers.clone(),
             is_repaired,
@@ -120,7 +110,16 @@ impl ReplicaFiles {
             in_sync_epoch,
             tiers,
             epochs,
-            ..Self::default()
+            witness: Witness::None,
+            lineage: Lineage::default(),
+            last_epoch: 0,
+            lacks_epochs: false,
+            commits: BTreeMap::new(),
+            known_tiers: Arc::default(),
+            diverges_at: None,
+            has_corrupt_end: false,
+            is_compared: false,
+            runs: Vec::new(),
         })
     }
 
@@ -206,9 +205,9 @@ impl ReplicaFiles {
         log::require_no_swap(&self.path, &all)?;
         let files =
             Vec::from_iter(all.iter().filter_map(|file| Some((log::base_offset(file)?, file.as_path()))));
-        for (place, &(base, file)) in files.iter().enumerate() {
+        for (index, &(base, file)) in files.iter().enumerate() {
             self.end = self.end.max(base);
-            self.index_file(file, base, &log::shifted_batches(&self.path, &files[place..]), &history)?;
+            self.index_file((base, file), &files[index + 1..], &history)?;
         }
         let latest = self.epochs.latest();
         self.lacks_epochs = latest < Some(LeaderEpoch(self.last_epoch));
@@ -218,67 +217,45 @@ impl ReplicaFiles {
         Ok(self)
     }
 
-    fn index_file(&mut self, path: &Path, base: i64, shifted: &[u64], history: &History<'_>) -> Outcome {
-        let file = File::open(path).map_err(at(path))?;
-        let (size, mut batches) = (file.metadata().map_err(at(path))?.len(), Bytes::new());
-        let (mut position, mut cursor) = (0, Cursor { next: base, has_skipped: false });
-        // No checksum covers a base offset, so an unexpected one counts only if the next batch follows it.
-        let mut doubtful: Option<(BatchHeader, u64)> = None;
-        while position < size {
-            batches = read_batches(&file, position, size, batches).map_err(at(path))?;
-            if batches.is_empty() {
-                break;
-            }
-            for batch in parse_batches(&batches).map_while(Result::ok) {
-                let header = *batch.header();
-                match doubtful.take() {
-                    Some(found) if found.0.end_offset().0 <= header.base_offset => {
-                        self.take(path, found, &mut cursor, history)
-                    }
-                    Some((other, _)) => cursor.skip(&other),
-                    None => {}
+    fn index_file(
+        &mut self,
+        file: SegmentFile<'_>,
+        later: &[SegmentFile<'_>],
+        history: &History<'_>,
+    ) -> Outcome {
+        // The offset that the next batch accounts for, or `None` after damage; and the last batch, with that offset.
+        let (mut next, mut last) = (Some(file.0), None);
+        let is_compacted = is_compacted(history.manifest);
+        let tail = segment_walk::walk(&self.name.clone(), file, later, is_compacted, |piece| match piece {
+            Piece::Loss(_) => next = None,
+            Piece::Batch(WholeBatch { header, position, .. }) => {
+                let first = next.replace(header.end_offset().0).unwrap_or(header.base_offset);
+                if let Some(before) = last.replace((header, position, first)) {
+                    self.take(file.1, before, history);
                 }
-                let is_intact =
-                    header.check().and_then(|()| batch.check_crc()).is_ok() && !shifted.contains(&position);
-                if is_intact && header.base_offset == cursor.next {
-                    self.take(path, (header, position), &mut cursor, history);
-                } else if is_intact && (header.base_offset > cursor.next || cursor.has_skipped) {
-                    doubtful = Some((header, position));
-                } else {
-                    cursor.skip(&header);
-                }
-                position += header.total_bytes();
             }
-        }
-        if let Some(found) = doubtful.take_if(|_| is_compacted(history.manifest)) {
-            self.take(path, found, &mut cursor, history);
-        }
-        let read = Segment { path: path.to_owned(), bytes: position, ..Segment::default() };
-        let is_torn = || log::unreadable(&file, &read, size).is_ok_and(|rest| rest.may_be_torn);
-        self.has_corrupt_end = cursor.has_skipped || doubtful.is_some() || (position < size && !is_torn());
+        })?;
+        // No checksum covers a base offset, and no later batch confirms the last one.
+        let is_raised = last.take_if(|(batch, _, first)| batch.base_offset > *first && !is_compacted);
+        last.into_iter().for_each(|last| self.take(file.1, last, history));
+        let is_torn = |tail| segment_walk::may_be_torn(file.1, &tail).unwrap_or(false);
+        self.has_corrupt_end = is_raised.is_some() || next.is_none() || !tail.is_none_or(is_torn);
         Ok(())
     }
 
+    /// A batch accounts for the offsets from `first` on, which include those that compaction has removed before it.
     fn take(
         &mut self,
         file: &Path,
-        (batch, position): (BatchHeader, u64),
-        cursor: &mut Cursor,
+        (batch, position, first): (BatchHeader, u64, i64),
         history: &History<'_>,
     ) {
-        let (first, end) =
-            (if cursor.has_skipped { batch.base_offset } else { cursor.next }, batch.end_offset().0);
+        let (epoch, end) = (batch.partition_leader_epoch, batch.end_offset().0);
         if self.belongs(&batch, history) {
-            self.add(
-                file,
-                LeaderEpoch(batch.partition_leader_epoch),
-                position..position + batch.total_bytes(),
-                first..end,
-            );
+            self.add(file, LeaderEpoch(epoch), position..position + batch.total_bytes(), first..end);
         }
         self.lineage.add(&batch);
-        *cursor = Cursor { next: end, has_skipped: false };
-        (self.end, self.last_epoch) = (self.end.max(end), batch.partition_leader_epoch);
+        (self.end, self.last_epoch) = (self.end.max(end), epoch);
     }
 
     fn belongs(&mut self, batch: &BatchHeader, History { manifest, epochs }: &History<'_>) -> bool {

@@ -79,8 +79,6 @@ pub(crate) struct Bounds {
     pub(crate) flushed: i64,
     /// The log ended there at a clean shutdown.
     pub(crate) is_closed: bool,
-    /// Its broker's data directory is given.
-    pub(crate) has_directory: bool,
     /// The records before it were committed.
     pub(crate) committed: Option<i64>,
     /// Kafka's cleaner may have left gaps between the segments before it.
@@ -197,7 +195,6 @@ impl DataDir {
                 is_start_exact: durable.end > 0,
                 flushed: durable.end,
                 is_closed: self.is_clean && offset(&self.flushed) == Some(durable.end),
-                has_directory: is_current,
                 // Only a clean shutdown writes it.
                 committed: offset(&self.committed).filter(|_| self.is_clean),
                 in_sync_epoch: self.in_sync_epoch(self, replica).filter(|_| !self.is_older_than_metadata()),
@@ -216,7 +213,6 @@ impl DataDir {
             disabled_to: 0,
             flushed,
             is_closed: self.is_clean && offset(&self.flushed).is_some(),
-            has_directory: offset(&self.flushed).is_some(),
             committed: offset(&self.committed),
             cleaned,
             in_sync_epoch: None,
