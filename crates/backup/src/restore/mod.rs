@@ -4,6 +4,7 @@
 //! that was killed is continued by the next one. Nothing that exists in the cluster is replaced.
 
 mod jobs;
+mod lost_offsets;
 mod metadata;
 mod offsets;
 mod partitions;
@@ -20,6 +21,7 @@ use client::core::Target;
 use client::{AdminError, CallError, ClusterSettings, ErrorCode};
 use cluster::config::{Overrides, PRODUCER_ID_MARGIN, RESTORE_CLIENT_ID};
 use cluster::dead_letters;
+use offsets::Destination;
 use plan::{Planned, Stage};
 use std::collections::BTreeSet;
 use wire::restore_metadata::RestoreMetadataRequest;
@@ -39,6 +41,8 @@ pub struct Restore {
     pub configs: Overrides,
     /// Keep `retention.ms` even if restored records exceed it.
     pub applies_retention: bool,
+    /// Write no records, and give groups only the offsets that they lack in the cluster's own topics.
+    pub is_offsets_only: bool,
     /// Change nothing.
     pub is_dry_run: bool,
 }
@@ -60,6 +64,9 @@ pub async fn restore(
             .await?;
     send(&run, "the restore", RestoreMetadataRequest::default()).await.map_err(unsupported)?;
     let mut selected = selected(manifest, &how.selection);
+    if how.is_offsets_only {
+        return lost_offsets::restore(run, &selected, how.is_dry_run).await;
+    }
     let mut omissions = how.selection.omissions();
     if how.new_name.is_some() || !how.partitions.is_empty() {
         let companions =
@@ -96,7 +103,7 @@ pub async fn restore(
     }
     progress(Progress::Stage("finishing", None));
     // Consumers must find their offsets before producers can write.
-    offsets::restore(&run, &selected, &planned, how.is_dry_run).await?;
+    offsets::restore(&run, &selected, &planned.iter().map(Destination::of).collect(), how.is_dry_run).await?;
     if !how.is_dry_run {
         each(&planned, async |topic| topics::finish(&run, topic).await).await?;
         each(&planned, async |topic| topics::await_finished(&run, topic).await).await?;

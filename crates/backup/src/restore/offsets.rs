@@ -9,14 +9,34 @@ use base::EndOffset;
 use client::{ErrorCode, GroupOffset};
 use std::collections::BTreeMap;
 
+/// The topic of the cluster that gets the offsets of a topic in the backup.
+pub(super) struct Destination {
+    pub(super) name: String,
+    /// For each partition, the offset up to which it has the records of the backup.
+    pub(super) ends: Vec<i64>,
+    /// Whether groups may have read it already.
+    pub(super) is_in_use: bool,
+}
+
+/// By the name in the backup.
+pub(super) type Destinations<'a> = BTreeMap<&'a str, Destination>;
+
+impl Destination {
+    pub(super) fn of<'a>(planned: &'a Planned<'_>) -> (&'a str, Self) {
+        let ends = planned.source.partitions.iter().map(|partition| partition.end).collect();
+        (
+            &planned.source.name,
+            Self { name: planned.name.clone(), ends, is_in_use: planned.stage >= Stage::Promoting },
+        )
+    }
+}
+
 pub(super) async fn restore(
     run: &Run<'_>,
     manifest: &Manifest,
-    topics: &[Planned<'_>],
+    topics: &Destinations<'_>,
     is_dry_run: bool,
 ) -> Outcome {
-    let topics: BTreeMap<&str, &Planned<'_>> =
-        topics.iter().map(|topic| (topic.source.name.as_str(), topic)).collect();
     let all =
         manifest.groups.iter().map(|it| (it, false)).chain(manifest.share_groups.iter().map(|it| (it, true)));
     let restored = each(all, async |((group, offsets), is_share)| {
@@ -29,7 +49,7 @@ pub(super) async fn restore(
             Err(BackupError::Admin(error)) => return Ok(Some((group, error))),
             present => present?,
         };
-        let due = due(run, (group, offsets), &present, &topics);
+        let due = due(run, (group, offsets), &present, topics);
         if due.is_empty() || is_dry_run {
             return Ok(None);
         }
@@ -56,28 +76,20 @@ fn due(
     run: &Run<'_>,
     (group, offsets): (&str, &[CommittedOffset]),
     present: &[GroupOffset],
-    topics: &BTreeMap<&str, &Planned<'_>>,
+    topics: &Destinations<'_>,
 ) -> Vec<GroupOffset> {
     let (mut due, mut kept) = (Vec::new(), Vec::new());
     for one in offsets {
         let Some(topic) = topics.get(one.topic.as_str()) else { continue };
-        let Some(partition) =
-            usize::try_from(one.partition).ok().and_then(|index| topic.source.partitions.get(index))
-        else {
+        let Some(&end) = usize::try_from(one.partition).ok().and_then(|index| topic.ends.get(index)) else {
             continue;
         };
-        let (name, offset) =
-            (format!("{}-{}", topic.name, one.partition), EndOffset(one.offset.min(partition.end)));
-        if one.offset > partition.end {
-            run.note(format!(
-                "the group {group} continues {name} at its end, {}, instead of {}",
-                partition.end, one.offset
-            ));
-        }
+        let (name, offset) = (format!("{}-{}", topic.name, one.partition), EndOffset(one.offset.min(end)));
         match present.iter().find(|own| own.topic == topic.name && own.partition == one.partition) {
             Some(own) if own.offset == offset => {}
-            Some(own) if topic.stage >= Stage::Promoting => {
-                kept.push(format!("{name} at {} (backup: {})", own.offset.0, offset.0))
+            Some(own) if topic.is_in_use => {
+                kept.push(format!("{name} at {} (backup: {})", own.offset.0, offset.0));
+                continue;
             }
             Some(_) | None => due.push(GroupOffset {
                 topic: topic.name.clone(),
@@ -85,6 +97,12 @@ fn due(
                 offset,
                 metadata: one.metadata.clone(),
             }),
+        }
+        if one.offset > end {
+            run.note(format!(
+                "the group {group} continues {name} at its end, {end}, instead of {}",
+                one.offset
+            ));
         }
     }
     if !kept.is_empty() {

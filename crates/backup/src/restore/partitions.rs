@@ -10,7 +10,7 @@ use crate::manifest::{Manifest, Partition};
 use crate::run::{Part, Run, Selection};
 
 /// Empties the other partitions of the manifest's only topic. If the cluster has the topic, its settings and committed offsets
-/// replace those of the backup.
+/// replace those of the backup. A group without an offset in a restored partition gets that of the backup.
 pub(super) async fn select(run: &Run<'_>, manifest: &mut Manifest, how: &Restore) -> Outcome {
     let [topic] = &mut manifest.topics[..] else {
         return Err(BackupError::Refused("partitions are restored for one topic at a time".to_owned()));
@@ -52,7 +52,11 @@ pub(super) async fn select(run: &Run<'_>, manifest: &mut Manifest, how: &Restore
     for (groups, own) in
         [(&mut manifest.groups, present.groups), (&mut manifest.share_groups, present.share_groups)]
     {
-        groups.extend(own);
+        for (group, mut offsets) in own {
+            let saved = groups.entry(group).or_default();
+            saved.retain(|saved| offsets.iter().all(|own| own.partition != saved.partition));
+            saved.append(&mut offsets);
+        }
         groups.retain(|_, offsets| {
             offsets.retain(|one| how.partitions.contains(&one.partition));
             offsets.iter_mut().for_each(|one| one.topic.clone_from(&topic.name));

@@ -108,6 +108,9 @@ pub(crate) struct Restore {
     /// Only these partitions of the topic of --topic, which have to be empty. The others keep their records, and are read-only meanwhile.
     #[arg(long = "partition", value_name = "N", value_delimiter = ',', requires = "topics")]
     partitions: Vec<i32>,
+    /// Restore no records, and give groups the committed offsets that they have lost. Offsets that they still have stay.
+    #[arg(long, conflicts_with_all = ["partitions", "skip", "new_name", "replication_factor", "configs", "apply_retention"])]
+    offsets_only: bool,
     #[command(flatten)]
     target: Target,
 }
@@ -291,6 +294,7 @@ impl Restore {
         }
         let how = backup::Restore {
             partitions: self.partitions.into_iter().collect(),
+            is_offsets_only: self.offsets_only,
             ..self.target.how(&self.skip)?
         };
         let backup = open(self.location.resolve()?).await?;
@@ -305,9 +309,10 @@ impl Restore {
         {
             return Err(removed.into());
         }
+        let part = if self.offsets_only { "the offsets in " } else { "" };
         self.target.print(
             &report?,
-            &format!("generation {} of {}", manifest.generation, time(manifest.started_ms)),
+            &format!("{part}generation {} of {}", manifest.generation, time(manifest.started_ms)),
             "restored",
         )
     }
@@ -486,8 +491,9 @@ fn print(report: &Report, output: Output, summary: &str) -> Done {
                 .chain(sizes)
                 .collect()
         };
-        let mut lines =
-            vec![table(&["topic", "partitions", "offsets", "size", "copied"], report.topics.iter().map(row))];
+        let topics =
+            || table(&["topic", "partitions", "offsets", "size", "copied"], report.topics.iter().map(row));
+        let mut lines = Vec::from_iter((!report.topics.is_empty()).then(topics));
         let counts: Vec<_> = report
             .counts
             .iter()

@@ -7,9 +7,7 @@ use super::segment_walk::{self, SegmentFile};
 use super::text::read_text;
 use crate::import::markers::Transactions;
 use crate::import::options::{DeletedSegments, Import};
-use backup::{
-    BackupError, Outcome, Partition, Progress, Segment, entries, name_of, read_batches,
-};
+use backup::{BackupError, Outcome, Partition, Progress, Segment, entries, name_of, read_batches};
 use seglog::stopped::Piece;
 use seglog::{EpochCache, EpochStart, PartitionName};
 use std::fs::File;

@@ -14,8 +14,7 @@ use crate::import::options::{DeletedSegments, Import};
 use crate::import::tiers::report::TieredPartition;
 use crate::import::unverified::{Doubt, Unverified};
 use backup::{
-    BackupError, Manifest, Outcome, Partition, Progress, Selection, Topic, at, entries, listed,
-    name_of,
+    BackupError, Manifest, Outcome, Partition, Progress, Selection, Topic, at, entries, listed, name_of,
 };
 use base::TopicId;
 use cluster::SCHEMAS_TOPIC;
