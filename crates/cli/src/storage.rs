@@ -67,8 +67,9 @@ pub(crate) struct Repair {
     /// Print what would be lost, and change nothing.
     #[arg(long)]
     dry_run: bool,
-    /// Also repair this partition, although it has other replicas: they are lost for good. May be repeated.
-    #[arg(long, value_name = "TOPIC-N")]
+    /// Also repair this partition, although it has other replicas: they are lost for good. May be repeated. `all` lets every partition
+    /// begin empty whose only replica was on a lost disk.
+    #[arg(long, value_name = "TOPIC-N|all")]
     last_replica: Vec<String>,
     /// Take damaged or missing batches from this copy of a partition's directory. May be repeated, for other partitions.
     #[arg(long, value_name = "COPY")]
@@ -195,17 +196,24 @@ impl Repair {
         let store = store.map(TierStore::new).transpose()?;
         let without = if self.without_tier { TierAccess::Waived } else { TierAccess::None };
         let mut node = StoppedNode::open(&self.directory.path)?;
+        let (found, mut repaired, mut left) = (examine(&node)?, 0, 0);
+        let (all, mut last_replicas): (Vec<_>, Vec<_>) =
+            self.last_replica.into_iter().partition(|name| name == "all");
+        if let Some(name) = last_replicas.iter().find(|name| !found.has(name)) {
+            return Err(self.directory.lacks(name));
+        }
+        let mut lost = found.lost_with_their_disk();
+        lost.retain(|name| !last_replicas.contains(name));
+        if !all.is_empty() {
+            last_replicas.append(&mut lost);
+        }
         let how = node::Repair {
             is_dry_run: self.dry_run,
-            last_replicas: &self.last_replica,
+            last_replicas: &last_replicas,
             copies: &self.from,
             decisions: &decisions,
             tier: store.as_ref().map_or(without, TierAccess::Store),
         };
-        let (found, mut repaired, mut left) = (examine(&node)?, 0, 0);
-        if let Some(name) = self.last_replica.iter().find(|name| !found.has(name)) {
-            return Err(self.directory.lacks(name));
-        }
         node.repair(found, how, |step| {
             let (count, text) = match step {
                 Step::Repairs(text) => (&mut repaired, text),
@@ -221,6 +229,12 @@ impl Repair {
         } else {
             format!("logs repaired: {repaired}")
         })?;
-        if left == 0 { Ok(()) } else { Err(Failure::unhealthy("some damage is left")) }
+        match (left, lost.len()) {
+            (0, _) => Ok(()),
+            (_, 0) => Err(Failure::unhealthy("some damage is left")),
+            (_, lost) => Err(Failure::unhealthy(format!(
+                "some damage is left. If a disk is lost for good, --last-replica all gives up the partitions that only it had: {lost}"
+            ))),
+        }
     }
 }

@@ -388,7 +388,7 @@ fn a_node_outlives_a_disk_whose_records_are_back_with_it() {
     node.produce(safe, 10..20);
     node.stop();
     node.start();
-    eventually(|| node.run("doctor", "").1, |said| said.contains(&format!("{lost}-0 is damaged")));
+    eventually(|| node.run("doctor", "").1, |said| said.contains(&format!("the only replicas of {lost}-0")));
     node.says(&format!("topic describe {lost} --timeout 2"), 4, "LOG END OFFSET");
     node.stop();
     copy(&node.path("unmounted"), &node.path("second"));

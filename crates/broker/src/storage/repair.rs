@@ -22,6 +22,8 @@ use wire::ErrorCode;
 
 /// The interval between reports to the controller.
 const AGAIN: Span = Span::from_secs(10);
+/// A finding names this many partitions.
+const NAMED_MAX: usize = 10;
 /// A finding names this many ranges of corrupt offsets.
 const RANGES_SHOWN_MAX: usize = 5;
 
@@ -299,7 +301,44 @@ impl Storage {
         let is_shown = |key: &&Key| {
             self.damage.unrecoverable.contains(key) || !self.shared.directories.is_offline(**key)
         };
-        self.shared.health.set(Check::Damage, self.damage.partitions.iter().filter(is_shown).map(finding));
+        let (lost, others): (Vec<_>, Vec<_>) =
+            self.damage.partitions.iter().filter(is_shown).partition(|key| self.is_lost_with_its_disk(**key));
+        let findings = self.finding_of_lost_disk(&lost).into_iter().chain(others.into_iter().map(finding));
+        self.shared.health.set(Check::Damage, findings);
+    }
+
+    /// Whether the only replica of a partition was in a log directory that is gone.
+    fn is_lost_with_its_disk(&self, key: Key) -> bool {
+        let state = self.image.topic_by_id(key.0).and_then(|topic| topic.partition(key.1));
+        self.damage.unrecoverable.contains(&key)
+            && self.shared.directories.is_lost(key)
+            && state.is_some_and(|state| state.replicas.len() == 1)
+    }
+
+    fn finding_of_lost_disk(&self, keys: &[&Key]) -> Option<Finding> {
+        let mut names = Vec::from_iter(keys.iter().map(|key| self.name_of(**key)));
+        names.sort_by_key(|name| (name.starts_with("__"), name.clone()));
+        let (named, others) = names.split_at(names.len().min(NAMED_MAX));
+        let others = if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
+        let directories = &self.shared.directories;
+        let first = match directories.mount_points().first() {
+            Some(empty) => format!(
+                "{} was found empty, and takes no new partitions. If its disk is not mounted, stop this node and mount it",
+                empty.path
+            ),
+            None => "Bring its disk back and restart this node".to_owned(),
+        };
+        let online = directories.all().iter().filter(|directory| directory.online().is_some());
+        let paths = Vec::from_iter(online.map(|directory| &*directory.path));
+        (!keys.is_empty()).then(|| {
+            Finding::fault(
+                format!("A log directory is missing, with the only replicas of {}{others}", named.join(", ")),
+                format!(
+                    "{first}. If it is lost for good, stop this node, and let them begin empty with `ottla storage repair {} --last-replica all`",
+                    shell_word(&paths.join(","))
+                ),
+            )
+        })
     }
 
     fn name_of(&self, (topic, index): Key) -> String {

@@ -64,6 +64,59 @@ fn a_lost_partition_is_restored_beside_the_newer_records_of_the_others() {
 }
 
 #[test]
+fn a_single_node_recovers_records_and_offsets_after_the_loss_of_its_second_disk() {
+    let site = Site::new();
+    let node = site.start("data,disk2");
+    node.ok("topic create t -p 4");
+    node.write("t", 0..100, "saved");
+    // Consecutive names have consecutive partitions of `__consumer_offsets`, so both disks have some of these groups.
+    let groups = ["g1", "g2", "g3", "g4"];
+    groups.iter().for_each(|group| drop(node.ok(&format!("group create {group} t --to 5"))));
+    node.ok("backup create saved");
+    let records = node.records("t");
+    node.stop();
+    let lost = Vec::from_iter((0..4).filter(|index| site.path(&format!("disk2/t-{index}")).exists()));
+    let [first, second] = lost[..] else { panic!("{lost:?}") };
+    std::fs::remove_dir_all(site.path("disk2")).unwrap();
+
+    let node = site.start("data,disk2");
+    let (_, said) = eventually(|| node.run("doctor", ""), |(_, said)| said.contains("--last-replica all`"));
+    assert_eq!(said.matches("ottla storage repair").count(), 1, "{said}");
+    node.stop();
+    site.says("storage repair data,disk2", 4, "--last-replica all gives up");
+    site.says("storage repair data,disk2 --last-replica all", 0, "--offsets-only");
+
+    let node = site.start("data,disk2");
+    let offsets = |group| Vec::from_iter(node.committed(group).iter().map(|it| (it.partition, it.offset.0)));
+    let emptied = Vec::from_iter(groups.into_iter().filter(|group| !node.ok("group list").contains(group)));
+    assert!(!emptied.is_empty() && emptied.len() < groups.len(), "{emptied:?}");
+    node.ok(&format!("backup restore saved --topic t --partition {first}"));
+    // The other lost partition uses the offsets of the backup for new records, which no group may skip.
+    node.feed(&format!("produce t -p {second}"), &"new\n".repeat(50));
+    node.ok("backup restore saved --offsets-only");
+    let expected = Vec::from_iter((0..4).map(|index| (index, if index == second { 0 } else { 5 })));
+    emptied.iter().for_each(|group| assert_eq!(offsets(group), expected, "{group}"));
+    let is_intact = |line: &&String| !line.starts_with(&format!("{second}/"));
+    assert!(node.records("t").iter().filter(is_intact).eq(records.iter().filter(is_intact)));
+}
+
+#[test]
+fn a_restored_partition_gets_the_offsets_of_a_group_that_has_others() {
+    let site = Site::new();
+    let node = site.start("data");
+    node.ok("topic create t -p 2");
+    node.write("t", 0..100, "saved");
+    node.ok("group create g t --to 5");
+    node.ok("backup create saved");
+    node.ok("topic create u -p 2");
+    for partition in [0, 1] {
+        node.ok(&format!("backup restore saved --topic t --as u --partition {partition}"));
+    }
+    let restored = node.committed("g").into_iter().filter(|it| it.topic == "u");
+    assert_eq!(Vec::from_iter(restored.map(|it| (it.partition, it.offset.0))), [(0, 5), (1, 5)]);
+}
+
+#[test]
 fn segments_that_retention_has_deleted_are_imported_on_request_and_never_ignored() {
     let site = Site::new();
     let node = site.start("data");

@@ -1,9 +1,9 @@
-//! Keeps SQL jobs and the schema registry from computing wrong results after a repair of their topics.
+//! Keeps SQL jobs, groups, transactions and the schema registry from computing wrong results after a repair of their topics.
 
 use super::StoppedNode;
 use broker::health::Finding;
-use cluster::config::{SCHEMA_IDS_KEY, SchemaIds, SqlJob};
-use cluster::{Image, SCHEMAS_TOPIC};
+use cluster::config::{PRODUCER_ID_FLOOR_KEY, SCHEMA_IDS_KEY, SchemaIds, SqlJob};
+use cluster::{Image, OFFSETS_TOPIC, SCHEMAS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
 use seglog::stopped::{Filling, Verified};
 use server::ServerError;
 use std::io::ErrorKind;
@@ -53,18 +53,29 @@ pub(super) fn warning(image: &Image, partition: &str) -> Option<String> {
             job.name
         ));
     }
-    if partition.strip_suffix("-0") != Some(SCHEMAS_TOPIC) {
-        return None;
+    match partition.rsplit_once('-')?.0 {
+        SCHEMAS_TOPIC => Some(schema_warning(image)),
+        topic @ (OFFSETS_TOPIC | SHARE_STATE_TOPIC) => Some(format!(
+            "groups may have lost their offsets in {topic}. Before their consumers start, run `ottla backup restore BACKUP --offsets-only`, or set them with `ottla group reset`"
+        )),
+        TRANSACTIONS_TOPIC => Some(format!(
+            "{TRANSACTIONS_TOPIC} may have lost producer epochs. After the start, run `ottla config set --brokers {PRODUCER_ID_FLOOR_KEY}={}` and `ottla txn list --hanging`",
+            image.next_producer_id.0
+        )),
+        _ => None,
     }
+}
+
+fn schema_warning(image: &Image) -> String {
     let ids = match SchemaIds::of(image).0.is_empty() {
         true => format!(
             "The highest id is unknown: before clients register schemas, run `ottla config set --brokers {SCHEMA_IDS_KEY}=.:ID` with an ID above all that were used"
         ),
         false => "Their ids are not assigned again".to_owned(),
     };
-    Some(format!(
+    format!(
         "schemas may be lost, and records that use them cannot be decoded until they are imported with their ids. {ids}"
-    ))
+    )
 }
 
 fn job_of(image: &Image, partition: &str) -> Option<SqlJob> {

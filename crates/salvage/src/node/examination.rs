@@ -29,7 +29,7 @@ impl Elsewhere {
                 "its log directory is gone, but there is a copy in {copy}. If that is the latest one, repair with --last-replica {name}"
             ),
             None => format!(
-                "it is in another log directory: give all of log.dirs, separated by commas. If that disk and all other replicas are lost for good, repair with --last-replica {name}"
+                "none of these log directories has it. Add the one that does, after a comma. If that disk and all other replicas are lost for good, repair with --last-replica {name}"
             ),
         }
     }
@@ -218,6 +218,20 @@ impl Examination {
     #[must_use]
     pub fn partitions_elsewhere(&self) -> usize {
         self.elsewhere.iter().filter(|replica| replica.copy.is_none()).count()
+    }
+
+    /// The partitions whose only replica was in a log directory that is not given.
+    #[must_use]
+    pub fn lost_with_their_disk(&self) -> Vec<String> {
+        let is_alone = |PartitionKey { topic, partition }| {
+            let state = self.metadata.as_ref().ok()?.image.topic_by_id(topic)?.partition(partition)?;
+            Some(state.replicas.len() == 1)
+        };
+        self.elsewhere
+            .iter()
+            .filter(|lost| is_alone(lost.key) == Some(true))
+            .map(|lost| lost.name.clone())
+            .collect()
     }
 
     pub(super) fn damaged_partitions(&self) -> Vec<(String, String)> {

@@ -7,11 +7,11 @@ use super::{Examination, StoppedNode, dependents, shell_word};
 use crate::decision::Decision;
 use base::BrokerId;
 use broker::{MetadataRepair, StoppedCatalog, StoppedMetadata};
-use cluster::config::PRODUCER_ID_FLOOR_KEY;
 use seglog::LogDamage;
 use seglog::dir::JournalFault;
 use seglog::stopped::{Filling, StoppedDir, StoppedError, Verified};
 use server::ServerError;
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 const REJOIN: &str = "Move the data directory away, and start the node with an empty one: it copies the metadata and its replicas from the \
@@ -80,9 +80,9 @@ impl StoppedNode {
         }
         unusable.iter().try_for_each(|log| self.give_up_missing(log, &metadata.image, how, &mut tell))?;
         self.give_up(&elsewhere, &metadata.image, how, &mut tell)?;
-        for Elsewhere { name, .. } in elsewhere.iter().filter(|lost| how.last_replicas.contains(&lost.name)) {
-            dependents::warning(&metadata.image, name).into_iter().for_each(|text| tell(Step::Warning(text)));
-        }
+        let given_up = elsewhere.iter().filter(|lost| how.last_replicas.contains(&lost.name));
+        let warnings = given_up.filter_map(|lost| dependents::warning(&metadata.image, &lost.name));
+        BTreeSet::from_iter(warnings).into_iter().for_each(|text| tell(Step::Warning(text)));
         let mut decided = Vec::new();
         let all = logs.iter().zip(places).chain((!is_damaged).then_some((&metadata.log, 0)));
         for (log, at) in all.filter(|(log, _)| !log.losses.is_empty() || log.diverged.is_some()) {
@@ -146,7 +146,6 @@ impl StoppedNode {
             .extend(is_covered.then(|| "the snapshot has these entries, so no metadata are lost".to_owned()));
         tell(Step::Repairs(lines.join("\n")));
         let warnings = [
-            transaction_warning(metadata, log),
             dependents::warning(&metadata.image, &name),
             markers.needs_tier.then(|| format!("in {name}, {WITHOUT_TIER}")),
         ];
@@ -331,16 +330,6 @@ fn other_replicas(metadata: &StoppedMetadata, node: BrokerId, log: &Verified) ->
              it again. Otherwise copy their directories {1} and {1}.*-replaced to this machine, and repair with --from each of them. \
              Only then add --last-replica {1}, which can delete the lost offsets on all brokers",
             others, log.name
-        )
-    })
-}
-
-/// What the losses of the transaction coordinators' log may do.
-fn transaction_warning(metadata: &StoppedMetadata, log: &Verified) -> Option<String> {
-    (log.name.topic() == cluster::TRANSACTIONS_TOPIC).then(|| {
-        format!(
-            "{} may have lost producer epochs. After the start, run `ottla config set --brokers {PRODUCER_ID_FLOOR_KEY}={}` and `ottla txn list --hanging`",
-            log.name, metadata.image.next_producer_id.0
         )
     })
 }
