@@ -22,8 +22,8 @@ const LISTED_MAX: usize = 50;
 const AFTER_A_LOSS: &str =
     "Produce them again or restore them from a backup, and raise the topic's retention";
 
-/// The losses that are faults now, by their subjects.
-pub(super) type Losses = Vec<(String, Finding)>;
+/// The losses that are faults now, by their subjects. `None` for one that has been averted.
+pub(super) type Losses = Vec<(String, Option<Finding>)>;
 
 /// The positions that are or were outside their logs.
 #[derive(Debug, Default)]
@@ -75,20 +75,20 @@ impl Incidents {
         for TopicLag { group, topic, partitions, id, is_share, .. } in
             topics.iter_mut().filter(|it| it.watched.is_some())
         {
-            let (mut lost, mut skipped, mut overtaken, mut resets) =
-                (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+            let (mut lost, mut overtaken, mut skip) = (Vec::new(), Vec::new(), Skip::default());
             for it in partitions {
                 let key = (group.clone(), (*id, it.index));
                 let mut incident = before.remove(&key).unwrap_or_default();
                 if let Some(at) = it.position.as_ref().filter(|at| !*is_share || at.lost().is_none()) {
+                    skip.has_moved_back |=
+                        incident.skipped.as_ref().is_some_and(|range| at.offset < range.end);
                     it.missed = incident.update(at, oldest.get(&key), now);
                 }
                 overtaken.extend((it.missed > 0).then(|| it.index.to_string()));
-                resets
-                    .extend(incident.skipped.iter().map(|range| reset(group, topic, it.index, range.start)));
+                skip.partitions.extend(incident.skipped.clone().map(|range| (it.index, range)));
+                skip.is_confirmed |= incident.is_confirmed;
                 it.missed += incident.skipped.as_ref().map_or(0, length);
                 lost.extend(incident.lost.iter().map(|(range, _)| offsets(topic, it.index, range)));
-                skipped.extend(incident.skipped.iter().map(|range| offsets(topic, it.index, range)));
                 self.0.extend((incident != Incident::default()).then_some((key, incident)));
             }
             let is_fault = !overtaken.is_empty();
@@ -108,19 +108,44 @@ impl Incidents {
                 (!lost.is_empty()).then(|| Finding { is_fault, ..Finding::warning(what(), remedy()) }),
             );
             acute.extend(
-                is_fault.then(|| (format!("{topic} {group}"), Finding::warning(what(), AFTER_A_LOSS))),
+                is_fault.then(|| (format!("{topic} {group}"), Some(Finding::warning(what(), AFTER_A_LOSS)))),
             );
-            skips.extend((!skipped.is_empty()).then(|| {
-                Finding::fault(
-                    format!(
-                        "The group {group} has an offset beyond the log end, and would skip new records: {}",
-                        some_of(&skipped)
-                    ),
-                    format!("Before its consumers start, run {}", some_of(&resets)),
-                )
-            }));
+            skips.extend(skip.finding(group, topic, acute));
         }
         [limited(losses), limited(skips)].concat()
+    }
+}
+
+/// The offsets that a group would skip in a topic.
+#[derive(Default)]
+struct Skip {
+    partitions: Vec<(i32, Range<i64>)>,
+    is_confirmed: bool,
+    has_moved_back: bool,
+}
+
+impl Skip {
+    /// The fault. It also counts as a loss until the group moves back, because a coordinator that loads the group after the log
+    /// has grown cannot see it.
+    fn finding(&self, group: &str, topic: &str, acute: &mut Losses) -> Option<Finding> {
+        let subject = format!("{topic} {group} skips");
+        if self.partitions.is_empty() {
+            acute.extend(self.has_moved_back.then_some((subject, None)));
+            return None;
+        }
+        let (skipped, resets): (Vec<_>, Vec<_>) = (self.partitions.iter())
+            .map(|(index, range)| (offsets(topic, *index, range), reset(group, topic, index, range.start)))
+            .unzip();
+        let (skipped, resets) = (some_of(&skipped), some_of(&resets));
+        let what = format!(
+            "The group {group} has an offset beyond the log end, and would skip new records: {skipped}"
+        );
+        let later = Finding::warning(
+            &what,
+            format!("Unless you have moved it back since, stop its consumers and run {resets}"),
+        );
+        acute.extend(self.is_confirmed.then_some((subject, Some(later))));
+        Some(Finding::fault(what, format!("Before its consumers start, run {resets}")))
     }
 }
 
@@ -189,7 +214,7 @@ pub(super) fn of_queues(queues: &QueueCensus, acute: &mut Losses) -> Vec<Finding
         );
         let is_fault = all.iter().any(|(.., ago)| *ago < FAULT_FOR);
         let finding = Finding { is_fault, ..Finding::warning(what, AFTER_A_LOSS) };
-        acute.extend(is_fault.then(|| (group.to_owned(), finding.clone())));
+        acute.extend(is_fault.then(|| (group.to_owned(), Some(finding.clone()))));
         finding
     });
     let blocked = queues.blocked.iter().map(|(at, blockage)| {

@@ -68,7 +68,7 @@ pub struct Health {
     /// By check and by the part of the node that has made it.
     findings: Mutex<BTreeMap<(Check, &'static str), Vec<Finding>>>,
     /// Losses that are not saved yet, by check and subject, such as a group.
-    losses: Mutex<BTreeMap<(Check, String), Finding>>,
+    losses: Mutex<BTreeMap<(Check, String), Option<Finding>>>,
     is_store_failing: AtomicBool,
     tier_coverage: Mutex<Option<Coverage>>,
     /// The measurements behind them.
@@ -161,13 +161,13 @@ impl Health {
         *self.tier_coverage.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Keeps a loss reported after its check no longer sees it. It replaces the last one of its subject.
-    pub fn note_loss(&self, check: Check, subject: String, finding: Finding) {
-        self.losses.lock().unwrap_or_else(PoisonError::into_inner).insert((check, subject), finding);
+    /// Keeps a loss reported after its check no longer sees it. It replaces the last one of its subject, and `None` withdraws that.
+    pub fn note_loss(&self, check: Check, subject: String, finding: impl Into<Option<Finding>>) {
+        self.losses.lock().unwrap_or_else(PoisonError::into_inner).insert((check, subject), finding.into());
     }
 
     /// The losses since the last call.
-    pub fn take_losses(&self) -> BTreeMap<(Check, String), Finding> {
+    pub fn take_losses(&self) -> BTreeMap<(Check, String), Option<Finding>> {
         std::mem::take(&mut self.losses.lock().unwrap_or_else(PoisonError::into_inner))
     }
 

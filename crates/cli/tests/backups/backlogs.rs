@@ -93,7 +93,19 @@ fn an_offset_beyond_the_log_end_is_a_fault_until_the_group_is_reset() {
     finds(&node, 4, &fault);
     finds(&node, 4, &["`ottla group reset c t:0 --to 0`"]);
     node.ok("group reset c t:0 --to 0");
-    finds(&node, 0, &[]);
+    finds(&node, 0, &["no findings"]);
+}
+
+#[test]
+fn an_offset_that_was_beyond_the_log_end_is_still_reported_after_a_restart() {
+    let site = Site::new();
+    let node = site.start("data");
+    node.ok("topic create t -p 1");
+    node.commit("c", "t", 100);
+    eventually(|| site.path("data/losses.json").exists(), |is_saved| *is_saved);
+    node.write("t", 0..150, "value");
+    node.stop();
+    finds(&site.start("data"), 0, &["t-0 offsets 0 to 99", "`ottla group reset c t:0 --to 0`"]);
 }
 
 #[test]

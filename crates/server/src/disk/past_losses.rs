@@ -34,7 +34,7 @@ struct Loss {
 #[derive(Debug)]
 struct Ledger {
     directory: PathBuf,
-    new: Vec<((Check, String), Finding)>,
+    new: Vec<((Check, String), Option<Finding>)>,
     losses: Vec<Loss>,
     saved: Vec<Loss>,
     /// Why the file could not be read or written.
@@ -67,7 +67,7 @@ pub(crate) async fn watch(shared: Arc<Shared>, directory: PathBuf, clock: Clock)
 /// Adds a loss to the file of a stopped node.
 pub fn record(directory: PathBuf, subject: &str, finding: Finding) -> Result<(), String> {
     let mut ledger = Ledger::open(directory);
-    ledger.new.push(((Check::Damage, subject.to_owned()), finding));
+    ledger.new.push(((Check::Damage, subject.to_owned()), Some(finding)));
     ledger.update(Clock::wall());
     ledger.failure.map_or(Ok(()), Err)
 }
@@ -118,9 +118,11 @@ impl Ledger {
         }
         self.losses.retain(|loss| now.since(Timestamp(loss.seen_ms)) < LOSS_REPORTED_FOR);
         let seen_ms = now.0 - now.0 % PRECISION_MILLIS;
-        for ((check, subject), Finding { what, remedy, .. }) in self.new.drain(..).take(LOSSES_MAX) {
+        for ((check, subject), finding) in self.new.drain(..).take(LOSSES_MAX) {
             let check = check.name();
-            self.losses.retain(|old| old.check != check || (old.subject != subject && old.what != what));
+            self.losses.retain(|old| old.check != check || old.subject != subject);
+            let Some(Finding { what, remedy, .. }) = finding else { continue };
+            self.losses.retain(|old| old.check != check || old.what != what);
             self.losses.push(Loss { check, subject, what, remedy, seen_ms });
         }
         self.losses.drain(..self.losses.len().saturating_sub(LOSSES_MAX));
@@ -164,7 +166,7 @@ mod tests {
     use super::*;
 
     fn after(ledger: &mut Ledger, hours: i64, new: Option<&str>) -> Vec<String> {
-        let new = new.map(|what| ((Check::Groups, "g".to_owned()), Finding::fault(what, "")));
+        let new = new.map(|what| ((Check::Groups, "g".to_owned()), Some(Finding::fault(what, ""))));
         ledger.new.extend(new);
         ledger.update(Timestamp(hours * 3_600_000));
         ledger.findings(Check::Groups).into_iter().map(|finding| finding.what).collect()
