@@ -71,7 +71,8 @@ fn a_single_node_recovers_records_and_offsets_after_the_loss_of_its_second_disk(
     node.write("t", 0..100, "saved");
     // Consecutive names have consecutive partitions of `__consumer_offsets`, so both disks have some of these groups.
     let groups = ["g1", "g2", "g3", "g4"];
-    groups.iter().for_each(|group| drop(node.ok(&format!("group create {group} t --to 5"))));
+    groups.iter().for_each(|group| drop(node.ok(&format!("group create {group} t -o -3"))));
+    let saved = node.committed("g1");
     node.ok("backup create saved");
     let records = node.records("t");
     node.stop();
@@ -94,7 +95,9 @@ fn a_single_node_recovers_records_and_offsets_after_the_loss_of_its_second_disk(
     // The other lost partition uses the offsets of the backup for new records, which no group may skip.
     node.feed(&format!("produce t -p {second}"), &"new\n".repeat(50));
     node.ok("backup restore saved --offsets-only");
-    let expected = Vec::from_iter((0..4).map(|index| (index, if index == second { 0 } else { 5 })));
+    let expected = Vec::from_iter(
+        saved.iter().map(|it| (it.partition, if it.partition == second { 0 } else { it.offset.0 })),
+    );
     emptied.iter().for_each(|group| assert_eq!(offsets(group), expected, "{group}"));
     let is_intact = |line: &&String| !line.starts_with(&format!("{second}/"));
     assert!(node.records("t").iter().filter(is_intact).eq(records.iter().filter(is_intact)));
@@ -106,14 +109,17 @@ fn a_restored_partition_gets_the_offsets_of_a_group_that_has_others() {
     let node = site.start("data");
     node.ok("topic create t -p 2");
     node.write("t", 0..100, "saved");
-    node.ok("group create g t --to 5");
+    node.ok("group create g t -o -3");
     node.ok("backup create saved");
     node.ok("topic create u -p 2");
     for partition in [0, 1] {
         node.ok(&format!("backup restore saved --topic t --as u --partition {partition}"));
     }
-    let restored = node.committed("g").into_iter().filter(|it| it.topic == "u");
-    assert_eq!(Vec::from_iter(restored.map(|it| (it.partition, it.offset.0))), [(0, 5), (1, 5)]);
+    let offsets = |topic: &str| {
+        let own = node.committed("g").into_iter().filter(|it| it.topic == topic);
+        Vec::from_iter(own.map(|it| (it.partition, it.offset.0)))
+    };
+    assert_eq!((offsets("u").len(), offsets("u")), (2, offsets("t")));
 }
 
 #[test]
