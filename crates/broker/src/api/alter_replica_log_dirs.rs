@@ -54,12 +54,7 @@ pub(super) fn handle(
             codes.entry(topic.clone()).or_default().insert(index, outcome.err().unwrap_or(ErrorCode::None));
         }
     }
-    audit::record(
-        view,
-        &raw.caller,
-        ApiKey::AlterReplicaLogDirs,
-        audit::decided(&changes, &Reply::Done(Ok(()))),
-    );
+    view.audit(&raw.caller, ApiKey::AlterReplicaLogDirs, audit::decided(&changes, &Reply::Done(Ok(()))));
     fx.send(StorageMail::MaintenanceDue);
     let partition = |(partition_index, code): (i32, ErrorCode)| AlterReplicaLogDirPartitionResult {
         partition_index,

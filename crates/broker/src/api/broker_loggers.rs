@@ -1,7 +1,6 @@
 //! The loggers of this node, for DescribeConfigs and IncrementalAlterConfigs.
 
 use super::ViewContext;
-use crate::node::audit;
 use crate::node::loggers::{LogLevel, ROOT_LOGGER};
 use cluster::controller::{ConfigChange, ConfigOp, Outcome, Refusal};
 use std::collections::BTreeMap;
@@ -40,7 +39,7 @@ pub(super) fn alter(
         // First, because the change may switch the audit log off.
         let changes =
             checked.iter().map(|(logger, _)| (format!("level of logger {logger}"), ErrorCode::None));
-        audit::record(cx.view, cx.caller, wire::ApiKey::IncrementalAlterConfigs, changes);
+        cx.view.audit(cx.caller, wire::ApiKey::IncrementalAlterConfigs, changes);
         cx.loggers.set(&checked);
     }
     Ok(())

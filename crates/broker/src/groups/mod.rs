@@ -6,12 +6,13 @@ mod txn_offsets;
 
 pub(crate) use txn_offsets::OffsetsTransaction;
 
+use crate::node::counters::{Counters, LoadTimes};
 use crate::node::effects::{Effects, Input, OwnerLoop};
 use crate::node::identity::Identity;
 use crate::node::limits::Limit;
 use crate::node::mail::{GroupCensus, GroupsMail, Mail, OffsetsMarker, TransactionsMail};
 use crate::node::owner::Owner;
-use crate::node::shared::{Counters, LoadTimes, Shared};
+use crate::node::shared::Shared;
 use crate::node::view::View;
 use crate::protocol::Handlers;
 use crate::runtime::{self, Coordinator, Runtime, ToOwner};

@@ -253,7 +253,7 @@ impl Metadata {
                 (ApiKey::UnregisterController, node, unregister_controller_response(raw, outcome))
             }
         };
-        audit::record(&self.view, &raw.caller, api, [(format!("node {node}"), audit::code(outcome))]);
+        self.view.audit(&raw.caller, api, [(format!("node {node}"), audit::code(outcome))]);
         self.respond(raw, reply, fx);
     }
 }

@@ -8,7 +8,6 @@ pub(crate) use records::WithRecords;
 
 use crate::node::authorizer::{Operation, ResourceType};
 use crate::node::caller::Caller;
-use crate::node::view::View;
 use cluster::controller::{Command, DelegationCommand, Outcome, Reply, TopicRef};
 use core::fmt::Debug;
 use std::collections::BTreeMap;
@@ -62,19 +61,8 @@ pub struct Change {
     pub outcome: ErrorCode,
 }
 
-/// Records what a request has changed, and the outcome of each change. Requests of nodes are left out.
-pub(crate) fn record(
-    view: &View,
-    caller: &Caller,
-    api: ApiKey,
-    changes: impl IntoIterator<Item = (String, ErrorCode)>,
-) {
-    if caller.node.is_none() {
-        grouped(api, changes).iter().for_each(|change| view.node.audit.changed(caller, change));
-    }
-}
-
-fn grouped(api: ApiKey, changes: impl IntoIterator<Item = (String, ErrorCode)>) -> Vec<Change> {
+/// The entries of the audit log for the changes of one request.
+pub(crate) fn grouped(api: ApiKey, changes: impl IntoIterator<Item = (String, ErrorCode)>) -> Vec<Change> {
     let mut by_outcome = BTreeMap::<i16, (Vec<String>, usize)>::new();
     for (what, outcome) in changes.into_iter().filter(|(_, outcome)| !RECORDED_ELSEWHERE.contains(outcome)) {
         let (named, more) = by_outcome.entry(outcome.code()).or_default();

@@ -6,12 +6,6 @@ use cluster::config::{Overrides, ResourceKind, TlsConfig, secret_place, store_ke
 use cluster::controller::{ConfigChange, ConfigOp};
 use std::collections::BTreeSet;
 
-/// Reads the stores of a listener, and returns why they cannot be used.
-pub type CheckStores = fn(&TlsConfig) -> Result<(), String>;
-
-/// The check of a node without TLS, such as a simulated one.
-pub const NO_STORES: CheckStores = |_| Err("this node cannot read key stores".to_owned());
-
 impl View {
     /// The current TLS settings of a listener.
     ///

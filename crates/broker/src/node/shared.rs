@@ -2,11 +2,10 @@
 
 use crate::node::caller::Caller;
 use crate::node::connected::Connected;
+use crate::node::counters::Counters;
 use crate::node::directories::Directories;
-use crate::node::effects::Effects;
 use crate::node::failed_logins::FailedLogins;
 use crate::node::health::Health;
-use crate::node::job::JobDone;
 use crate::node::known_schemas::KnownSchemas;
 use crate::node::latency::Latencies;
 use crate::node::loggers::Loggers;
@@ -18,15 +17,14 @@ use crate::node::throttles::Throttles;
 use crate::node::token_credentials::TokenCredentials;
 use crate::node::view::View;
 use crate::node::wall_clock::WallClock;
-use base::{Instant, Now, ProducerId, Rng, Span};
+use base::{Instant, ProducerId, Rng};
 use cluster::QuotaKey;
 use cluster::config::QuotaConfig;
 use cluster::load::Load;
 use cluster::traffic::Traffic;
-use replica::{Appended, DataDir, Replica};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use replica::DataDir;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, PoisonError};
-use wire::ApiKey;
 
 /// Shared by all owners of one node.
 #[derive(Debug)]
@@ -87,13 +85,6 @@ pub struct Shared {
 }
 
 impl Shared {
-    /// Going on with a directory that has failed a flush would acknowledge what is not there (B1).
-    pub(crate) fn end_if_fenced(&self, fx: &mut Effects) {
-        if let Some(cause) = self.data_dir.log_dir().fenced() {
-            fx.fatal = Some(format!("the data directory is fenced: {cause}"));
-        }
-    }
-
     /// True after a failed flush.
     #[must_use]
     pub fn is_fenced(&self) -> bool {
@@ -169,11 +160,6 @@ impl Shared {
         latencies
     }
 
-    /// Handles the result of a job that any owner can start. Any thread may do that.
-    pub fn job_done(&self, now: Now, done: JobDone, fx: &mut Effects) {
-        crate::node::job::finish(self, now, done, fx);
-    }
-
     /// The most bytes that a consumer gets with one fetch. Larger responses would be over its quota.
     #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the value is clamped")]
     pub(crate) fn fetch_bytes_max(&self, view: &View, caller: &Caller, now: Instant) -> u32 {
@@ -181,19 +167,6 @@ impl Shared {
         let max = QuotaClient::of(caller).filter(|_| of.0.has(of.1));
         let max = max.and_then(|client| self.quotas.left(of, client, now));
         max.map_or(u32::MAX, |bytes| bytes.clamp(1.0, f64::from(u32::MAX)) as u32)
-    }
-
-    /// Does what follows an append, once the partition's lock is free.
-    pub(crate) fn appended(
-        &self,
-        replica: &Arc<Replica>,
-        appended: &mut Appended,
-        now: Now,
-        fx: &mut Effects,
-    ) {
-        self.counters.produced(appended.bytes, appended.records);
-        replica.meter.note_written(appended.bytes, now.mono);
-        fx.with_replica(|fx| self.data_dir.appended(replica, appended, now, fx));
     }
 }
 
@@ -223,141 +196,5 @@ impl ProducerIds {
     /// Takes a new block. What was left of the old one is never used: ids may have gaps.
     pub(crate) fn refill(&self, first: ProducerId, count: i64) {
         *self.block.lock().unwrap_or_else(PoisonError::into_inner) = (first.0, first.0 + count);
-    }
-}
-
-/// Counts for the metrics page; they are only ever added to.
-#[derive(Debug)]
-pub struct Counters {
-    requests: [AtomicU64; API_KEYS],
-    /// Bytes of records appended.
-    pub bytes_in: AtomicU64,
-    /// Records appended.
-    pub messages_in: AtomicU64,
-    /// Bytes of records handed to consumers.
-    pub bytes_out: AtomicU64,
-    /// Produce requests in which a partition failed.
-    pub failed_produces: AtomicU64,
-    /// Fetch requests in which a partition failed.
-    pub failed_fetches: AtomicU64,
-    /// Logins that had to wait, or were not checked, because earlier ones have failed.
-    pub delayed_logins: AtomicU64,
-    /// Bytes of data objects written to the store.
-    pub uploaded_bytes: AtomicU64,
-    /// Bytes requested from it for consumers.
-    pub downloaded_bytes: AtomicU64,
-    /// Bytes of data objects that were read back from it intact.
-    pub read_back_bytes: AtomicU64,
-    /// Bytes that the scrubber of tiered storage has downloaded.
-    pub remote_scrubbed_bytes: AtomicU64,
-    /// Objects that it had lost, and that were uploaded again.
-    pub reuploaded_objects: AtomicU64,
-    /// Requests to it that have failed.
-    pub failed_store_requests: AtomicU64,
-    /// Bytes that the scrubber has checked.
-    pub scrubbed_bytes: AtomicU64,
-    /// When its last complete pass began, in milliseconds since 1970; 0 if there was none.
-    pub scrubbed_since: AtomicU64,
-    /// Loads of the group coordinator's partitions.
-    pub group_loads: LoadTimes,
-    /// Loads of the transaction coordinator's partitions.
-    pub transaction_loads: LoadTimes,
-    /// Loads of the schema registry.
-    pub schema_loads: LoadTimes,
-    /// Loads of the share coordinator's partitions.
-    pub share_loads: LoadTimes,
-    /// The records of share groups.
-    pub share: super::share_counters::ShareCounters,
-    controller: AtomicBool,
-}
-
-/// How long a coordinator took to load its partitions, since the start.
-#[derive(Debug, Default)]
-pub struct LoadTimes {
-    /// Partitions loaded.
-    pub count: AtomicU64,
-    /// Milliseconds for all of them.
-    pub millis: AtomicU64,
-    /// Milliseconds for the slowest.
-    pub millis_max: AtomicU64,
-}
-
-impl LoadTimes {
-    /// Counts a partition that was loaded.
-    pub(crate) fn add(&self, took: Span) {
-        self.count.fetch_add(1, Ordering::Relaxed);
-        self.millis.fetch_add(took.as_millis(), Ordering::Relaxed);
-        self.millis_max.fetch_max(took.as_millis(), Ordering::Relaxed);
-    }
-}
-
-/// Kafka's API keys are small and dense, and so are our own from the first one on.
-const KAFKA_KEYS: usize = 96;
-const OWN_KEYS_FROM: usize = 20_000;
-const API_KEYS: usize = KAFKA_KEYS + 32;
-
-fn place_of(key: ApiKey) -> Option<usize> {
-    let code = usize::try_from(key.code()).ok()?;
-    Some(code.checked_sub(OWN_KEYS_FROM).map_or(code, |own| KAFKA_KEYS + own))
-}
-
-impl Default for Counters {
-    fn default() -> Self {
-        Self {
-            requests: [const { AtomicU64::new(0) }; API_KEYS],
-            bytes_in: AtomicU64::new(0),
-            messages_in: AtomicU64::new(0),
-            bytes_out: AtomicU64::new(0),
-            failed_produces: AtomicU64::new(0),
-            failed_fetches: AtomicU64::new(0),
-            delayed_logins: AtomicU64::new(0),
-            uploaded_bytes: AtomicU64::new(0),
-            downloaded_bytes: AtomicU64::new(0),
-            read_back_bytes: AtomicU64::new(0),
-            remote_scrubbed_bytes: AtomicU64::new(0),
-            reuploaded_objects: AtomicU64::new(0),
-            failed_store_requests: AtomicU64::new(0),
-            scrubbed_bytes: AtomicU64::new(0),
-            scrubbed_since: AtomicU64::new(0),
-            group_loads: LoadTimes::default(),
-            transaction_loads: LoadTimes::default(),
-            schema_loads: LoadTimes::default(),
-            share_loads: LoadTimes::default(),
-            share: Default::default(),
-            controller: AtomicBool::new(false),
-        }
-    }
-}
-
-impl Counters {
-    /// Counts a request.
-    pub(crate) fn request(&self, key: ApiKey) {
-        if let Some(count) = place_of(key).and_then(|at| self.requests.get(at)) {
-            count.fetch_add(1, Ordering::Relaxed);
-        }
-    }
-
-    /// Counts an append.
-    pub(crate) fn produced(&self, bytes: u64, records: u64) {
-        self.bytes_in.fetch_add(bytes, Ordering::Relaxed);
-        self.messages_in.fetch_add(records, Ordering::Relaxed);
-    }
-
-    /// Notes whether this node leads the metadata quorum.
-    pub(crate) fn set_controller(&self, leads: bool) {
-        self.controller.store(leads, Ordering::Relaxed);
-    }
-
-    /// True while this node is the active controller.
-    #[must_use]
-    pub fn is_controller(&self) -> bool {
-        self.controller.load(Ordering::Relaxed)
-    }
-
-    /// The number of requests of an API.
-    #[must_use]
-    pub fn requests(&self, key: ApiKey) -> u64 {
-        let count = place_of(key).and_then(|at| self.requests.get(at));
-        count.map_or(0, |count| count.load(Ordering::Relaxed))
     }
 }

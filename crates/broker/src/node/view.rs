@@ -1,12 +1,11 @@
 //! The state that all owners share: the node, the metadata, the local partitions. A view is immutable and replaced as a
 //! whole.
 
-use crate::node::audit::AuditLog;
+use crate::node::audit::{self, AuditLog};
 use crate::node::authorizer::Authorizer;
-use crate::node::caller::is_of_workers;
+use crate::node::caller::{Caller, is_of_workers};
 use crate::node::departures::Departures;
 use crate::node::identity::Address;
-use crate::node::key_stores::CheckStores;
 use crate::node::logins::NodeLogins;
 use crate::node::routes::address_at_level;
 use auth::sasl::{Kerberos, Tokens};
@@ -14,7 +13,7 @@ use auth::{Encryption, NodeSecret};
 use base::{BrokerId, LeaderEpoch, PartitionIndex, Span, TopicId, Uuid};
 use cluster::config::{
     ConfigError, ConnectionLimits, DEAD_LETTERS_ENABLE_KEY, DeliveryConfig, Layers, NodeConfig, Overrides,
-    ResourceKind, SEGMENT_BYTES_MIN,
+    ResourceKind, SEGMENT_BYTES_MIN, TlsConfig,
 };
 use cluster::controller::{NewTopic, OTTLA_VERSION, TRANSACTION_VERSION};
 use cluster::{
@@ -26,9 +25,16 @@ use coordinator::transaction::TransactionVersion;
 use replica::Replica;
 use rpds::RedBlackTreeMapSync;
 use std::sync::Arc;
+use wire::{ApiKey, ErrorCode};
 
 /// By how much a dead letter may exceed the largest batch of its source: it has more headers, and is not compressed.
 const DEAD_LETTER_ROOM: u32 = 16 << 20;
+
+/// Reads the stores of a listener, and returns why they cannot be used.
+pub type CheckStores = fn(&TlsConfig) -> Result<(), String>;
+
+/// The check of a node without TLS, such as a simulated one.
+pub const NO_STORES: CheckStores = |_| Err("this node cannot read key stores".to_owned());
 
 /// The part that does not change while the process runs.
 #[derive(Clone, Debug)]
@@ -111,6 +117,18 @@ fn endpoint_for_workers(broker: &Registration) -> Option<&Endpoint> {
 }
 
 impl View {
+    /// Writes the changes of a request to the audit log, each with its outcome. Requests of nodes are left out.
+    pub(crate) fn audit(
+        &self,
+        caller: &Caller,
+        api: ApiKey,
+        changes: impl IntoIterator<Item = (String, ErrorCode)>,
+    ) {
+        if caller.node.is_none() {
+            audit::grouped(api, changes).iter().for_each(|change| self.node.audit.changed(caller, change));
+        }
+    }
+
     /// Whether each log directory is cordoned, in the order of `log.dirs`.
     pub(crate) fn cordons(&self) -> Vec<bool> {
         let Node { config, fixed, .. } = &*self.node;

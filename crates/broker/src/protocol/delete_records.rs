@@ -2,7 +2,6 @@
 //! so.
 
 use super::{Api, Malformed, Need, Operation, ResourceType};
-use crate::node::audit;
 use crate::node::request::{EncodedFrame, RawRequest};
 use crate::node::view::View;
 use base::{EndOffset, Span};
@@ -40,7 +39,7 @@ pub(crate) fn response(
             outcome.err().unwrap_or(ErrorCode::None),
         )
     });
-    audit::record(view, &raw.caller, wire::ApiKey::DeleteRecords, changes);
+    view.audit(&raw.caller, wire::ApiKey::DeleteRecords, changes);
     let mut outcomes = outcomes.into_iter();
     let topics = request.topics.into_iter().map(|topic| {
         let result = |part: wire::delete_records::DeleteRecordsPartition| {

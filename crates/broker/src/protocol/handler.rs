@@ -197,7 +197,7 @@ pub(crate) fn run_response<A: OnController>(
 ) -> Result<Bytes, Malformed> {
     let request = decode::<A>(raw)?;
     let reply = commands::with_refusals(reply, &raw.checks.refusals);
-    audit::record(cx.view, &raw.caller, A::Request::KEY, audit::decided(&raw.checks.changes, &reply));
+    cx.view.audit(&raw.caller, A::Request::KEY, audit::decided(&raw.checks.changes, &reply));
     let response = encode::<A>(raw, A::response(cx, request, reply))?;
     let place = super::throttle_time::place(A::Request::KEY, A::Request::THROTTLED_FROM, raw.head.version);
     Ok(match raw.checks.throttle_time {

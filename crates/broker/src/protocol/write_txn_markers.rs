@@ -2,7 +2,6 @@
 //! admin clients that abort a hanging transaction. The response is sent when the markers are committed.
 
 use super::{Api, Need, Operation, ResourceType, encode};
-use crate::node::audit;
 use crate::node::effects::Effects;
 use crate::node::request::{EncodedFrame, RawRequest};
 use crate::node::view::View;
@@ -29,7 +28,7 @@ pub(crate) fn respond(view: &View, raw: &RawRequest, response: WriteTxnMarkersRe
             codes.find_map(super::refusal).unwrap_or(ErrorCode::None),
         )
     });
-    audit::record(view, &raw.caller, wire::ApiKey::WriteTxnMarkers, changes);
+    view.audit(&raw.caller, wire::ApiKey::WriteTxnMarkers, changes);
     fx.respond(raw.token, encode::<WriteTxnMarkers>(raw, response).map(EncodedFrame::bytes));
 }
 

@@ -472,7 +472,7 @@ impl Reactor {
         }
         let Some(pending) = self.controller_requests.remove(&ticket) else { return };
         let PendingControllerRequest { token, caller, changes, topics } = pending;
-        audit::record(&self.view, &caller, ApiKey::CreateTopics, audit::decided(&changes, &reply));
+        self.view.audit(&caller, ApiKey::CreateTopics, audit::decided(&changes, &reply));
         let Some(mut raw) = self.take_kept(token) else { return };
         raw.checks.created = awaiting_leaders::existing(topics, &reply);
         self.run_again(now, raw, true, fx);

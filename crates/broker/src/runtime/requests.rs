@@ -1,7 +1,6 @@
 //! Requests that wait for the replies of one shard or of several, to become one response.
 
 use super::{Coordinator, OnCoordinator};
-use crate::node::audit;
 use crate::node::effects::Effects;
 use crate::node::request::{EncodedFrame, RawRequest};
 use crate::node::view::View;
@@ -77,12 +76,7 @@ impl<C: Coordinator, A: OnCoordinator<C>> Response<C> for ResponseTo<C, A> {
     fn add(&mut self, view: &View, raw: &RawRequest, nth: usize, outcome: Result<C::Reply, ErrorCode>) {
         if let Some(part) = self.parts.get_mut(nth).and_then(Option::take) {
             if let Ok(reply) = &outcome {
-                audit::record(
-                    view,
-                    &raw.caller,
-                    <A::Request as wire::Request>::KEY,
-                    A::changes(&part, reply),
-                );
+                view.audit(&raw.caller, <A::Request as wire::Request>::KEY, A::changes(&part, reply));
             }
             A::add_reply(view, &mut self.response, part, outcome);
         }

@@ -1,8 +1,8 @@
 //! The schema registry as a coordinator: its log is the only partition of `_schemas`.
 
+use crate::node::counters::{Counters, LoadTimes};
 use crate::node::health::Finding;
 use crate::node::owner::Owner;
-use crate::node::shared::{Counters, LoadTimes};
 use crate::node::view::View;
 use crate::runtime::{Coordinator, StoredRecord};
 use base::{Decision, EndOffset, Machine, Now, PartitionIndex, planted};

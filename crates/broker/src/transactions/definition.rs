@@ -1,7 +1,8 @@
 //! The definition of the transaction coordinator for the runtime.
 
+use crate::node::counters::{Counters, LoadTimes};
 use crate::node::owner::Owner;
-use crate::node::shared::{Counters, LoadTimes, Shared};
+use crate::node::shared::Shared;
 use crate::node::view::View;
 use crate::runtime::Coordinator;
 use base::Span;

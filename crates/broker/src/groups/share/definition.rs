@@ -1,7 +1,7 @@
 //! The share coordinator, for the runtime.
 
+use crate::node::counters::{Counters, LoadTimes};
 use crate::node::owner::Owner;
-use crate::node::shared::{Counters, LoadTimes};
 use crate::node::view::View;
 use crate::runtime::Coordinator;
 use bytes::Bytes;

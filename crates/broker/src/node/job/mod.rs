@@ -29,12 +29,11 @@ pub(crate) use tier::{Addressee, FullestDisk, TierDone, TierJob, TierOutcome, Ti
 pub(crate) use upkeep::{Upkeep, UpkeepDone};
 pub(crate) use validate::{Unvalidated, Validate};
 
-use super::effects::Effects;
 use super::raft_store::{RaftStore, StoreError};
 use super::request::{RawRequest, Validations};
 use super::shared::Shared;
 use super::view::View;
-use base::{EndOffset, LeaderEpoch, Now, PartitionIndex, planted};
+use base::{EndOffset, LeaderEpoch, Now, PartitionIndex};
 use cluster::Image;
 use quorum::{Persist, SnapshotPoint};
 use replica::scan::ScanError;
@@ -365,33 +364,5 @@ impl Job {
             Self::Tier(job) => JobDone::Tier(Box::new(job.run(&shared.directories))),
             Self::Upkeep(upkeep) => JobDone::Upkeep(Box::new(upkeep.run(shared))),
         }
-    }
-}
-
-/// Handles the result of a job that any owner can start.
-pub(crate) fn finish(shared: &Shared, now: Now, done: JobDone, fx: &mut Effects) {
-    match done {
-        JobDone::Partition(done) => fx.with_replica(|fx| shared.data_dir.finish(done, now, fx)),
-        JobDone::Searched(_)
-        | JobDone::Tier(_)
-        | JobDone::Prefetched { .. }
-        | JobDone::Validated { .. }
-        | JobDone::Trimmed { .. }
-        | JobDone::Truncated { .. }
-        | JobDone::RaftPersisted { .. }
-        | JobDone::SplitNoted(_)
-        | JobDone::Snapshotted { .. }
-        | JobDone::PartitionsOpened(_)
-        | JobDone::Discarded(_)
-        | JobDone::Removed { .. }
-        | JobDone::LeftoversFound(_)
-        | JobDone::Retained(_)
-        | JobDone::Upkeep(_)
-        | JobDone::ShardLoaded { .. } => {
-            fx.fatal = Some("a job ended at another owner than began it".into());
-        }
-    }
-    if !planted!(B1) {
-        shared.end_if_fenced(fx);
     }
 }

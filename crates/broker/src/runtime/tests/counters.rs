@@ -4,8 +4,9 @@
 //! because it has a field for everything: the name of a topic is that of a counter, its partition is what to add, and the
 //! partition in the response is the new total.
 
+use crate::node::counters::LoadTimes;
 use crate::node::owner::Owner;
-use crate::node::shared::{self, LoadTimes};
+use crate::node::shared;
 use crate::node::view::View;
 use crate::protocol::{Api, Need};
 use crate::runtime::{Coordinator, CoordinatorContext, OnCoordinator, ShardCommands};
