@@ -575,7 +575,7 @@ impl Member {
             reactors: 1,
             seed: 100 * id as u64 + self.start,
             secret: auth::NodeSecret::new([7; 32]),
-            audit: Arc::new(crate::node::audit::NoAudit),
+            audit: Arc::new(crate::security::audit::NoAudit),
             tokens: Arc::new(auth::sasl::NoTokens),
             kerberos: Arc::new(auth::sasl::NoKerberos),
             check_stores: crate::NO_STORES,

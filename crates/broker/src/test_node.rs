@@ -3,7 +3,7 @@
 //! Jobs run at once unless the test holds them back. Time stands still unless the test moves it.
 
 use crate::boot::boot_with;
-use crate::node::authorizer::{AllowAll, Authorizer};
+use crate::security::authorizer::{AllowAll, Authorizer};
 use crate::test_keys::TestKeys;
 use crate::{Boot, Booted, ConnId, Effects, Fragment, Input, Job, Owner};
 use base::{Now, Span, Timestamp, Uuid};
@@ -116,7 +116,7 @@ impl TestNode {
             reactors: 1,
             seed: 7,
             secret: auth::NodeSecret::new([7; 32]),
-            audit: Arc::new(crate::node::audit::NoAudit),
+            audit: Arc::new(crate::security::audit::NoAudit),
             tokens: Arc::new(auth::sasl::NoTokens),
             kerberos: Arc::new(auth::sasl::NoKerberos),
             check_stores: crate::test_keys::check_stores,
@@ -164,7 +164,7 @@ impl TestNode {
                 Hold::Nothing => false,
                 Hold::Flushes => matches!(job, Job::Partition(replica::Job::Flush(_))),
                 Hold::Inventories => {
-                    matches!(&job, Job::Upkeep(upkeep) if matches!(**upkeep, crate::node::job::Upkeep::Inventory(_)))
+                    matches!(&job, Job::Upkeep(upkeep) if matches!(**upkeep, crate::job::Upkeep::Inventory(_)))
                 }
                 Hold::Loads => matches!(job, Job::LoadShard(_)),
                 Hold::Prefetches => matches!(job, Job::Prefetch(_)),

@@ -372,11 +372,11 @@ fn the_successor_of_a_leader_waits_for_the_metadata_that_its_client_has() {
     cluster.call(controller, 7, &create("t", &[&[leader, successor, controller]]));
     cluster.run(500);
     cluster.stall_storage(successor, true);
-    let shutdown = crate::node::mail::MetadataMail::ControlledShutdown;
+    let shutdown = crate::owner::mail::MetadataMail::ControlledShutdown;
     cluster.deliver(
         leader,
         crate::Owner::Metadata,
-        crate::Input::Mail(crate::node::mail::Mail::Metadata(shutdown)),
+        crate::Input::Mail(crate::owner::mail::Mail::Metadata(shutdown)),
     );
     cluster.wait("moved", |cluster| {
         let view = cluster.node(controller).unwrap().view();

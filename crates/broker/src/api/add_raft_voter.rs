@@ -4,8 +4,8 @@ pub(super) use crate::protocol::add_raft_voter::AddRaftVoter;
 
 use super::Malformed;
 use crate::metadata::{Metadata, VoterChange};
-use crate::node::effects::Effects;
 use crate::node::request::RawRequest;
+use crate::owner::effects::Effects;
 use crate::protocol::add_raft_voter::response;
 use base::{BrokerId, Now};
 use wire::ErrorCode;

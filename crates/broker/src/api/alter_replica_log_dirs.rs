@@ -4,13 +4,13 @@
 //! directory is remembered. A request for the present directory cancels a move.
 
 use super::{Access, Api, Malformed, Need, Operation, ResourceType};
-use crate::node::audit;
-use crate::node::directories::Directories;
-use crate::node::effects::Effects;
-use crate::node::mail::StorageMail;
+use crate::directories::Directories;
 use crate::node::request::{EncodedFrame, RawRequest};
 use crate::node::view::View;
+use crate::owner::effects::Effects;
+use crate::owner::mail::StorageMail;
 use crate::reactor::Reactor;
+use crate::security::audit;
 use base::{Now, PartitionIndex, Uuid};
 use cluster::config::is_same_dir;
 use cluster::controller::Reply;

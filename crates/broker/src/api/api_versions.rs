@@ -6,11 +6,11 @@
 //! (KAFKA-17011).
 
 use super::{Api, Malformed, Need, TABLE};
-use crate::node::caller::Software;
-use crate::node::effects::Effects;
 use crate::node::request::{EncodedFrame, RawRequest};
 use crate::node::view::View;
+use crate::owner::effects::Effects;
 use crate::reactor::Reactor;
+use crate::security::caller::Software;
 use base::Now;
 use cluster::config::ResourceKind;
 use cluster::controller::FEATURES;

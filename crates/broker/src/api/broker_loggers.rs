@@ -1,7 +1,7 @@
 //! The loggers of this node, for DescribeConfigs and IncrementalAlterConfigs.
 
 use super::ViewContext;
-use crate::node::loggers::{LogLevel, ROOT_LOGGER};
+use crate::monitoring::loggers::{LogLevel, ROOT_LOGGER};
 use cluster::controller::{ConfigChange, ConfigOp, Outcome, Refusal};
 use std::collections::BTreeMap;
 use wire::ErrorCode;

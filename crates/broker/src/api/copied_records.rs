@@ -9,9 +9,9 @@
 
 use super::restore_metadata::RestoreMetadata;
 use super::{Access, Malformed, decode};
-use crate::node::effects::Effects;
 use crate::node::request::RawRequest;
 use crate::node::view::View;
+use crate::owner::effects::Effects;
 use crate::protocol::produce::{Produce, accepted, failed, refused};
 use crate::protocol::throttle_millis;
 use crate::reactor::Reactor;

@@ -1,7 +1,7 @@
 //! What the APIs of delegation tokens have in common.
 
 use super::ViewContext;
-use crate::node::caller::Principal;
+use crate::security::caller::Principal;
 use cluster::DelegationToken;
 use cluster::config::SecurityProtocol;
 use cluster::controller::Reply;

@@ -4,9 +4,9 @@ pub(super) use crate::protocol::delete_records::DeleteRecords;
 
 use super::Malformed;
 use super::access::Access;
-use crate::node::effects::Effects;
-use crate::node::job::Trim;
+use crate::job::Trim;
 use crate::node::request::RawRequest;
+use crate::owner::effects::Effects;
 use crate::reactor::Reactor;
 use crate::reactor::awaiting_flushes::AfterFlush;
 use base::{EndOffset, Now};

@@ -2,7 +2,7 @@
 //! whole cluster.
 
 use super::{Api, Handled, Need, OnView, Operation, ResourceType, ViewContext};
-use crate::node::health::{Check, Finding, NodeFinding};
+use crate::monitoring::health::{Check, Finding, NodeFinding};
 use wire::describe_health::{DescribeHealthRequest, DescribeHealthResponse, DescribedFinding};
 
 pub(super) struct DescribeHealth;

@@ -1,7 +1,7 @@
 //! DescribeLogDirs (35): what each data directory holds and how much room it has.
 
 use super::{Api, Handled, Need, OnView, Operation, ResourceType, ViewContext};
-use crate::node::directories::Directory;
+use crate::directories::Directory;
 use cluster::tier::Field as _;
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -2,8 +2,8 @@
 //! they need the right for the settings of brokers.
 
 use super::{Api, Handled, Need, OnView, Operation, ResourceType, ViewContext};
-use crate::node::loggers::LogLevel;
-use crate::node::recent_log::RecentLine;
+use crate::monitoring::loggers::LogLevel;
+use crate::monitoring::recent_log::RecentLine;
 use wire::ErrorCode;
 use wire::describe_log_lines::{DescribeLogLinesRequest, DescribeLogLinesResponse, DescribedLogLine};
 

@@ -4,9 +4,9 @@
 
 use super::{Api, Malformed, Need, Operation, ResourceType};
 use crate::metadata::{MemberReport, Metadata};
-use crate::node::effects::Effects;
-use crate::node::raft_store::METADATA_TOPIC;
 use crate::node::request::RawRequest;
+use crate::owner::effects::Effects;
+use crate::raft_store::METADATA_TOPIC;
 use base::Now;
 use wire::ErrorCode;
 use wire::describe_quorum::{

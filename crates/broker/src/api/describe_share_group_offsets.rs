@@ -5,8 +5,8 @@
 use super::share_group_heartbeat::check_enabled;
 use super::{Access, Api, CoordinatorContext, Denial, Need, OnCoordinator, Operation, ResourceType, outcome};
 use crate::groups::ShardCommands;
-use crate::node::caller::Caller;
 use crate::node::view::View;
+use crate::security::caller::Caller;
 use base::{PartitionIndex, TopicId, Uuid};
 use cluster::controller::Outcome;
 use coordinator::group::share::{ShareOffset, ShareOffsets, ShareOffsetsRequest};

@@ -2,9 +2,9 @@
 
 use super::access::Access;
 use super::{Api, CoordinatorContext, Denial, Need, OnCoordinator, Operation, ResourceType};
-use crate::node::caller::Caller;
 use crate::node::view::View;
 use crate::runtime::ShardCommands;
+use crate::security::caller::Caller;
 use coordinator::transaction::{
     Command, DescribedTransaction, Reply, State, TransactionMachine, TransactionalId,
 };

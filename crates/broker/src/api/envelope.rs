@@ -3,13 +3,13 @@
 pub(super) use crate::protocol::envelope::Envelope;
 
 use super::{Malformed, Run};
-use crate::node::caller::Caller;
-use crate::node::effects::Effects;
-use crate::node::mail::Mail;
-use crate::node::owner::Owner;
 use crate::node::request::{Checks, EncodedFrame, RawRequest};
+use crate::owner::Owner;
+use crate::owner::effects::Effects;
+use crate::owner::mail::Mail;
 use crate::protocol::envelope::refuse;
 use crate::reactor::{Reactor, Receiver};
+use crate::security::caller::Caller;
 use base::Now;
 use std::sync::Arc;
 use wire::{Reader, RequestHead, Str};

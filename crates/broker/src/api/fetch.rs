@@ -3,8 +3,8 @@
 pub(super) use crate::protocol::fetch::Fetch;
 
 use super::Malformed;
-use crate::node::effects::Effects;
 use crate::node::request::RawRequest;
+use crate::owner::effects::Effects;
 use crate::protocol::fetch::refusal;
 use crate::reactor::Reactor;
 use crate::reactor::fetch::{Consumer, FetchParams};

@@ -3,9 +3,9 @@
 //! The server has the indexes. This checks the request, and passes it on.
 
 use super::{Access, Api, Malformed, Need, Operation, ResourceType};
-use crate::node::effects::Effects;
 use crate::node::request::{EncodedFrame, RawRequest};
 use crate::node::sql_jobs::KeyLookup;
+use crate::owner::effects::Effects;
 use crate::reactor::Reactor;
 use base::Now;
 use cluster::config::SqlJob;

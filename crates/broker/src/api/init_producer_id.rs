@@ -10,8 +10,8 @@ use super::{
     Api, CoordinatorContext, Handled, Need, OnCoordinator, OnView, Operation, ResourceType, ViewContext,
     fenced_before,
 };
-use crate::node::owner::Owner;
 use crate::node::view::View;
+use crate::owner::Owner;
 use crate::runtime::ShardCommands;
 use base::Span;
 use cluster::controller::Command;

@@ -5,8 +5,8 @@
 use super::access::Access;
 use super::{Api, CoordinatorContext, Denial, Need, OnCoordinator, Operation, ResourceType, error_of};
 use crate::groups::ShardCommands;
-use crate::node::caller::Caller;
 use crate::node::view::View;
+use crate::security::caller::Caller;
 use coordinator::group::api::{list_command, listed_groups};
 use coordinator::group::{Command, Reply};
 use std::sync::Arc;

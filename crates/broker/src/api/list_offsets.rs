@@ -4,8 +4,8 @@ pub(super) use crate::protocol::list_offsets::ListOffsets;
 
 use super::Malformed;
 use super::access::Access;
-use crate::node::effects::Effects;
 use crate::node::request::RawRequest;
+use crate::owner::effects::Effects;
 use crate::protocol::list_offsets::{DEBUGGING_REPLICA, LATEST, MAX_TIMESTAMP};
 use crate::reactor::Reactor;
 use crate::reactor::awaiting_flushes::AfterFlush;

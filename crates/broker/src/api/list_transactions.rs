@@ -5,9 +5,9 @@
 
 use super::access::Access;
 use super::{Api, CoordinatorContext, Denial, Need, OnCoordinator, Operation, ResourceType};
-use crate::node::caller::Caller;
 use crate::node::view::View;
 use crate::runtime::ShardCommands;
+use crate::security::caller::Caller;
 use base::{ProducerId, Span};
 use coordinator::transaction::{
     Command, ListTransactions as Filter, ListedTransaction, Reply, State, TransactionMachine,

@@ -111,9 +111,8 @@ pub(crate) use peer_hello::api_versions_for_nodes;
 pub(crate) use txn_offset_commit::transaction_of;
 
 use crate::metadata::Metadata;
-use crate::node::authorizer::{Operation, ResourceType};
-use crate::node::owner::Owner;
 use crate::node::request::RawRequest;
+use crate::owner::Owner;
 use crate::protocol::access::{self, NODE};
 use crate::protocol::handler::{self, OnView, run_command, run_response, run_view};
 use crate::protocol::outcomes::{
@@ -126,6 +125,7 @@ use crate::protocol::{
     broker_registration, create_topics, decode, encode, peer_quorum, refused,
 };
 use crate::runtime::{CoordinatorContext, OnCoordinator, Runtime};
+use crate::security::authorizer::{Operation, ResourceType};
 use coordinator::transaction::TransactionMachine;
 use wire::{ApiKey, ErrorCode, Request};
 

@@ -8,8 +8,8 @@
 use super::access::Access;
 use super::{Api, CoordinatorContext, Denial, Need, OnCoordinator, Operation, ResourceType, error_of};
 use crate::groups::ShardCommands;
-use crate::node::caller::Caller;
 use crate::node::view::View;
+use crate::security::caller::Caller;
 use base::{TopicId, Uuid};
 use coordinator::group::api::{Admitted, downgrade_fetch, fetch_command, fetch_response, upgrade_fetch};
 use coordinator::group::{Command, Reply};

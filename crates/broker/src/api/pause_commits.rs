@@ -2,8 +2,8 @@
 
 use super::access::Access;
 use super::{Api, Malformed, Need, Operation, ResourceType};
-use crate::node::effects::Effects;
 use crate::node::request::{EncodedFrame, RawRequest};
+use crate::owner::effects::Effects;
 use crate::transactions::Transactions;
 use base::{Now, Span};
 use wire::pause_commits::{PauseCommitsRequest, PauseCommitsResponse};

@@ -2,14 +2,14 @@
 
 use super::access::Access;
 use super::{Api, Malformed, NODE, Need};
-use crate::node::authorizer::{CLUSTER_NAME, Operation, ResourceType};
-use crate::node::caller::{Caller, Principal};
-use crate::node::effects::Effects;
+use crate::monitoring::health::report::{ProbeSize, Report};
 use crate::node::identity::{Address, Identity, MIXED_RELEASES};
 use crate::node::refusals::Joiner;
-use crate::node::report::{ProbeSize, Report};
 use crate::node::request::{EncodedFrame, RawRequest};
+use crate::owner::effects::Effects;
 use crate::reactor::Reactor;
+use crate::security::authorizer::{CLUSTER_NAME, Operation, ResourceType};
+use crate::security::caller::{Caller, Principal};
 use base::{BrokerId, Now, Uuid, hit, planted};
 use cluster::config::{INTER_BROKER_LEVEL, Route};
 use cluster::controller::OTTLA_VERSION;

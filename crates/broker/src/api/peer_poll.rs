@@ -4,8 +4,8 @@ pub(super) use crate::protocol::peer_poll::PeerPoll;
 
 use super::Malformed;
 use crate::metadata::Metadata;
-use crate::node::effects::Effects;
 use crate::node::request::RawRequest;
+use crate::owner::effects::Effects;
 use base::Now;
 use wire::peer_poll::PeerPollRequest;
 

@@ -2,9 +2,9 @@
 //! no fields. There is no response.
 
 use super::{Api, Malformed, NODE, Need};
-use crate::node::effects::Effects;
-use crate::node::job::Job;
+use crate::job::Job;
 use crate::node::request::{EncodedFrame, RawRequest};
+use crate::owner::effects::Effects;
 use crate::reactor::Reactor;
 use base::{BrokerId, EndOffset, LeaderEpoch, Now, PartitionIndex, TopicId, hit};
 use cluster::partition::Incarnation;

@@ -3,8 +3,8 @@
 
 use super::{Api, Malformed, NODE, Need};
 use crate::metadata::Metadata;
-use crate::node::effects::Effects;
 use crate::node::request::RawRequest;
+use crate::owner::effects::Effects;
 use base::Now;
 use wire::ErrorCode;
 use wire::peer_snapshot::{PeerSnapshotRequest, PeerSnapshotResponse};

@@ -3,8 +3,8 @@
 pub(super) use crate::protocol::produce::Produce;
 
 use super::Malformed;
-use crate::node::effects::Effects;
 use crate::node::request::RawRequest;
+use crate::owner::effects::Effects;
 use crate::reactor::Reactor;
 use crate::reactor::append::verify;
 use base::Now;

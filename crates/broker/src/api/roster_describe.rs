@@ -8,8 +8,8 @@ use super::{
     Access, Api, CoordinatorContext, Need, OnCoordinator, Operation, ResourceType, error_of, outcome,
 };
 use crate::groups::ShardCommands;
-use crate::node::caller::Caller;
 use crate::node::view::View;
+use crate::security::caller::Caller;
 use cluster::controller::{Outcome, SHARE_VERSION, STREAMS_VERSION};
 use coordinator::Token;
 use coordinator::group::{Command, GroupId, Reply};

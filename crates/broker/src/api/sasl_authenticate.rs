@@ -3,8 +3,8 @@
 pub(super) use crate::protocol::sasl_authenticate::SaslAuthenticate;
 
 use super::Malformed;
-use crate::node::effects::Effects;
 use crate::node::request::RawRequest;
+use crate::owner::effects::Effects;
 use crate::reactor::sasl::authenticate;
 use crate::reactor::{DelayedLogin, Reactor};
 use base::Now;

@@ -3,8 +3,8 @@
 //! Version notes: after version 0, the messages of the login are bare frames; after version 1, SaslAuthenticate requests.
 
 use super::{Api, Malformed, Need};
-use crate::node::effects::Effects;
 use crate::node::request::{EncodedFrame, RawRequest};
+use crate::owner::effects::Effects;
 use crate::reactor::Reactor;
 use base::Now;
 use wire::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};

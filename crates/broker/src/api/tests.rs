@@ -7,8 +7,8 @@ mod scram_keys;
 mod secrets;
 
 use super::*;
-use crate::node::caller::Caller;
 use crate::node::request::ConnId;
+use crate::security::caller::Caller;
 use crate::test_node::TestNode;
 use base::BrokerId;
 use core::ops::RangeInclusive;

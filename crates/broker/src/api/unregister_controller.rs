@@ -4,8 +4,8 @@ pub(super) use crate::protocol::unregister_controller::UnregisterController;
 
 use super::Malformed;
 use crate::metadata::Metadata;
-use crate::node::effects::Effects;
 use crate::node::request::RawRequest;
+use crate::owner::effects::Effects;
 use crate::protocol::unregister_controller::response;
 use base::{BrokerId, Now};
 

@@ -4,8 +4,8 @@ pub(super) use crate::protocol::write_txn_markers::WriteTxnMarkers;
 
 use super::Malformed;
 use super::access::Access;
-use crate::node::effects::Effects;
 use crate::node::request::RawRequest;
+use crate::owner::effects::Effects;
 use crate::protocol::write_txn_markers::{refused, respond};
 use crate::transactions::Transactions;
 use base::Now;

@@ -7,12 +7,12 @@
 #[cfg(test)]
 pub(crate) mod tests;
 
-use crate::node::effects::{Effects, Input, OwnerLoop};
 use crate::node::identity::Identity;
-use crate::node::mail::{GatewayCall, GatewayError, GatewayMail, LocalRequest, Mail, ReactorMail, Target};
 use crate::node::refusals::Refusals;
 use crate::node::request::EncodedFrame;
 use crate::node::view::View;
+use crate::owner::effects::{Effects, Input, OwnerLoop};
+use crate::owner::mail::{GatewayCall, GatewayError, GatewayMail, LocalRequest, Mail, ReactorMail, Target};
 use crate::peer::{InFlight, LinkEvent, Links};
 use crate::protocol::Rows;
 use base::{BrokerId, Instant, Now, Rng, Span};

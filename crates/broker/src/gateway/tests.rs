@@ -1,9 +1,9 @@
 //! The gateway in whole clusters.
 
-use crate::node::caller::{Caller, Principal};
-use crate::node::effects::Input;
-use crate::node::mail::{GatewayCall, GatewayError, GatewayMail, Mail, Target};
-use crate::node::owner::Owner;
+use crate::owner::Owner;
+use crate::owner::effects::Input;
+use crate::owner::mail::{GatewayCall, GatewayError, GatewayMail, Mail, Target};
+use crate::security::caller::{Caller, Principal};
 use crate::test_cluster::TestCluster;
 use base::{BrokerId, Span};
 use std::sync::{Arc, Mutex};

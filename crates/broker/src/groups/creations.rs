@@ -1,8 +1,8 @@
 //! Topics that the groups owner needs: `__share_group_state`, dead-letter topics, and the internal topics of streams groups.
 
-use crate::node::effects::{Effects, Level};
-use crate::node::mail::MetadataMail;
-use crate::node::owner::Owner;
+use crate::owner::Owner;
+use crate::owner::effects::{Effects, Level};
+use crate::owner::mail::MetadataMail;
 use base::{Instant, PartitionIndex, Span};
 use cluster::controller::{Command, NewTopic, Reply};
 use coordinator::group::GroupId;

@@ -6,14 +6,14 @@ mod txn_offsets;
 
 pub(crate) use txn_offsets::OffsetsTransaction;
 
-use crate::node::counters::{Counters, LoadTimes};
-use crate::node::effects::{Effects, Input, OwnerLoop};
+use crate::limits::Limit;
+use crate::monitoring::counters::{Counters, LoadTimes};
 use crate::node::identity::Identity;
-use crate::node::limits::Limit;
-use crate::node::mail::{GroupCensus, GroupsMail, Mail, OffsetsMarker, TransactionsMail};
-use crate::node::owner::Owner;
 use crate::node::shared::Shared;
 use crate::node::view::View;
+use crate::owner::Owner;
+use crate::owner::effects::{Effects, Input, OwnerLoop};
+use crate::owner::mail::{GroupCensus, GroupsMail, Mail, OffsetsMarker, TransactionsMail};
 use crate::protocol::Handlers;
 use crate::runtime::{self, Coordinator, Runtime, ToOwner};
 use base::{Now, Rng, Span, TopicId, hit};

@@ -2,11 +2,11 @@
 //! verified, as with any other partition that the transaction writes to (KIP-890).
 
 use super::Groups;
-use crate::node::effects::{Effects, Input, Level};
-use crate::node::mail::{AddOrVerify, Mail, PartitionsToAdd, TransactionsMail};
-use crate::node::owner::Owner;
 use crate::node::request::{Checks, RawRequest};
 use crate::node::view::View;
+use crate::owner::Owner;
+use crate::owner::effects::{Effects, Input, Level};
+use crate::owner::mail::{AddOrVerify, Mail, PartitionsToAdd, TransactionsMail};
 use crate::protocol::Malformed;
 use base::{Now, hit};
 use cluster::OFFSETS_TOPIC;

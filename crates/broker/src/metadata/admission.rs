@@ -1,8 +1,8 @@
 //! New members: the leader admits nodes as members without a vote.
 
 use super::{Metadata, VoterChange};
-use crate::node::effects::Effects;
 use crate::node::request::RawRequest;
+use crate::owner::effects::Effects;
 use crate::protocol::peer_join::{Admission, response as join_response};
 use base::{BrokerId, Instant, Uuid, hit};
 use quorum::{MembershipRefused, RaftId};

@@ -1,9 +1,9 @@
 //! Periodic work of the metadata owner: it retries what failed on a full disk, and takes snapshots.
 
 use super::Metadata;
-use crate::node::effects::{Effects, Level};
-use crate::node::job::Job;
-use crate::node::raft_store::StoreError;
+use crate::job::Job;
+use crate::owner::effects::{Effects, Level};
+use crate::raft_store::StoreError;
 use base::{Instant, Now};
 use quorum::SnapshotPoint;
 use std::sync::Arc;

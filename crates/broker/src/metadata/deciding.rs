@@ -3,10 +3,10 @@
 
 use super::Metadata;
 use super::forwarding::{Payload, Requester};
-use crate::node::effects::{Effects, Level};
-use crate::node::mail::Mail;
 use crate::node::request::RawRequest;
 use crate::node::view::Node;
+use crate::owner::effects::{Effects, Level};
+use crate::owner::mail::Mail;
 use crate::protocol::{Run, ViewContext};
 use base::{BrokerId, Instant, Machine, Now, Rng, Span, hit};
 use bytes::Bytes;

@@ -1,9 +1,9 @@
 //! Applies committed entries of the metadata log to the image, and hands it to the storage owner.
 
 use super::{FULL_RETRY, Metadata};
-use crate::node::effects::{Effects, Level};
-use crate::node::job::Job;
-use crate::node::mail::Change;
+use crate::job::Job;
+use crate::owner::effects::{Effects, Level};
+use crate::owner::mail::Change;
 use base::{BrokerId, Now, hit, planted};
 use bytes::Bytes;
 use cluster::controller::OTTLA_VERSION;

@@ -2,10 +2,10 @@
 //! controller, or kept until there is one.
 
 use super::Metadata;
-use crate::node::effects::Effects;
-use crate::node::mail::ReactorMail;
-use crate::node::owner::Owner;
 use crate::node::request::{EncodedFrame, RawRequest};
+use crate::owner::Owner;
+use crate::owner::effects::Effects;
+use crate::owner::mail::ReactorMail;
 use crate::peer::Links;
 use crate::protocol::allocate_producer_ids::AllocateProducerIds;
 use crate::protocol::alter_partition::AlterPartition;

@@ -8,10 +8,10 @@
 
 use super::Metadata;
 use super::forwarding::Requester;
-use crate::node::effects::{Effects, Level};
-use crate::node::limits::Limit;
-use crate::node::mail::{Change, StorageMail, StorageProgress, Update};
+use crate::limits::Limit;
 use crate::node::view::View;
+use crate::owner::effects::{Effects, Level};
+use crate::owner::mail::{Change, StorageMail, StorageProgress, Update};
 use base::{Instant, Now, Span, hit};
 use cluster::controller::{Refusal, Reply, Token};
 use std::collections::VecDeque;

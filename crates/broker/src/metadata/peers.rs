@@ -3,9 +3,9 @@
 use super::Metadata;
 use super::forwarding::{Payload, Requester};
 use super::polls::Polls;
-use crate::node::effects::{Effects, Input, LinkFailure};
 use crate::node::identity::{Address, Identity};
-use crate::node::mail::Change;
+use crate::owner::effects::{Effects, Input, LinkFailure};
+use crate::owner::mail::Change;
 use crate::peer::{KnownNodes, LinkEvent, Links, PeerIdentity};
 use base::{BrokerId, Instant, Now, Rng, Span, hit};
 use bytes::Bytes;

@@ -5,8 +5,8 @@
 
 use super::Metadata;
 use super::peers::Side;
-use crate::node::effects::Effects;
 use crate::node::request::RawRequest;
+use crate::owner::effects::Effects;
 use crate::peer::LinkEvent;
 use crate::protocol::peer_poll::response as poll_response;
 use base::{BrokerId, Instant, Now, Span};

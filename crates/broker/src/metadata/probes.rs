@@ -2,9 +2,9 @@
 
 use super::Metadata;
 use super::peers::Side;
-use crate::node::effects::Effects;
 use crate::node::identity::Address;
 use crate::node::routes::address_at_level;
+use crate::owner::effects::Effects;
 use base::BrokerId;
 use cluster::config::INTER_BROKER_LEVEL;
 use cluster::controller::OTTLA_VERSION;

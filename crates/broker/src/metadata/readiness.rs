@@ -1,9 +1,9 @@
 //! Why a node is not ready, and warnings about feature levels, initial users, the inter-broker listener and bootstrap servers.
 
 use super::Metadata;
-use crate::node::effects::{Effects, Level};
-use crate::node::health::{Check, Finding};
+use crate::monitoring::health::{Check, Finding};
 use crate::node::routes::address_at_level;
+use crate::owner::effects::{Effects, Level};
 use base::{Instant, Now, Span};
 use cluster::config::{INITIAL_USERS_KEY, INTER_BROKER_LEVEL, InitialUser};
 use cluster::controller::{FEATURES, OTTLA_VERSION};
@@ -80,7 +80,7 @@ impl Metadata {
     fn last_resort(&self) -> String {
         format!(
             "If a majority of the voters is lost for good, stop all nodes, and run `ottla cluster recover {} --dry-run`",
-            crate::node::health::shell_word(&self.node.directory)
+            crate::monitoring::health::shell_word(&self.node.directory)
         )
     }
 

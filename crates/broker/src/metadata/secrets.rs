@@ -2,7 +2,7 @@
 
 use super::Metadata;
 use super::forwarding::Requester;
-use crate::node::effects::Effects;
+use crate::owner::effects::Effects;
 use base::{Now, Span};
 use cluster::config::{ResourceKind, secret_place};
 use cluster::controller::{Command, ConfigChange, ConfigOp, Subject};

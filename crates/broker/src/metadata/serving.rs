@@ -3,9 +3,9 @@
 
 use super::Metadata;
 use super::forwarding::{Payload, Requester};
-use crate::node::effects::{Effects, Level};
-use crate::node::mail::{Change, ReplicationMail};
 use crate::node::view::Node;
+use crate::owner::effects::{Effects, Level};
+use crate::owner::mail::{Change, ReplicationMail};
 use base::{BrokerId, Instant, Now, Rng, Span, Uuid, hit, planted};
 use cluster::config::RegisteredSettings;
 use cluster::controller::{self, Command, Heartbeat, StartedBroker};

@@ -5,9 +5,9 @@
 
 use super::Metadata;
 use super::peers::Side;
-use crate::node::effects::{Effects, Level};
-use crate::node::raft_store::StoreError;
+use crate::owner::effects::{Effects, Level};
 use crate::peer::LinkEvent;
+use crate::raft_store::StoreError;
 use base::{BrokerId, Instant, Now, Span, hit};
 use bytes::{Bytes, BytesMut};
 use quorum::{SnapshotOffer, SnapshotPoint};

@@ -1,6 +1,6 @@
-use crate::node::effects::Input;
-use crate::node::mail::{Mail, MetadataMail};
-use crate::node::owner::Owner;
+use crate::owner::Owner;
+use crate::owner::effects::Input;
+use crate::owner::mail::{Mail, MetadataMail};
 use crate::test_cluster::TestCluster;
 use crate::test_node::TestNode;
 use base::{Span, TopicId};

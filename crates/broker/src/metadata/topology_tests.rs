@@ -1,6 +1,6 @@
 //! Clusters in the shapes that Kafka's files have, and the connections between their nodes.
 
-use crate::node::owner::Owner;
+use crate::owner::Owner;
 use crate::test_cluster::{EARLIER_LEVEL, TestCluster};
 use base::BrokerId;
 use base::plant::{self, Bug};

@@ -1,12 +1,12 @@
 //! Changes of the voters: learners become voters, and voters become learners.
 
 use super::Metadata;
-use crate::node::audit;
-use crate::node::effects::Effects;
 use crate::node::request::RawRequest;
+use crate::owner::effects::Effects;
 use crate::protocol::add_raft_voter::response as add_voter_response;
 use crate::protocol::remove_raft_voter::response as remove_voter_response;
 use crate::protocol::unregister_controller::response as unregister_controller_response;
+use crate::security::audit;
 use base::{BrokerId, Now, Span, Uuid, hit};
 use cluster::controller::{Outcome, Refusal};
 use quorum::{Membership, MembershipRefused, RaftId};

@@ -1,8 +1,8 @@
 //! Warns the operator of dynamic settings without effect, of brokers that disagree, and of unclean elections.
 
 use super::Metadata;
-use crate::node::effects::{Effects, Level};
-use crate::node::health::{Check, Finding};
+use crate::monitoring::health::{Check, Finding};
+use crate::owner::effects::{Effects, Level};
 use base::BrokerId;
 use cluster::config::{ResourceKind, why_ineffective};
 use cluster::{Delta, Image, Record, Resource};

@@ -2,11 +2,11 @@
 //!
 //! They can still reach a controller listener and the HTTP listeners, and neither may give them what the clients' listeners deny.
 
-use crate::node::authorizer::Action;
-use crate::node::caller::Caller;
-use crate::node::health::Finding;
+use crate::monitoring::health::Finding;
 use crate::node::shared::Shared;
 use crate::node::view::View;
+use crate::security::authorizer::Action;
+use crate::security::caller::Caller;
 use base::planted;
 use cluster::config::{RegisteredSettings, TRUSTED_NETWORK_KEY};
 use std::sync::atomic::Ordering;

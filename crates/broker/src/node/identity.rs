@@ -1,6 +1,6 @@
 //! How nodes identify themselves, and where they are reached.
 
-use super::logins::NodeLogins;
+use crate::security::logins::NodeLogins;
 use base::{BrokerId, Uuid};
 use cluster::config::Route;
 use std::fmt;

@@ -1,45 +1,16 @@
-//! The lowest layer: what all owners share, and the types of their inputs and outputs. It imports no other layer.
+//! What all owners share: the immutable [`view`] of the metadata, the mutable state in [`shared`], and requests.
 
 pub(crate) mod anonymous;
-pub mod audit;
-pub(crate) mod authorizer;
-pub(crate) mod caller;
 pub(crate) mod census;
-pub(crate) mod connected;
-pub(crate) mod counters;
 pub(crate) mod departures;
-pub(crate) mod directories;
-pub(crate) mod effects;
-pub(crate) mod failed_logins;
-mod follow_up;
-pub mod health;
 pub(crate) mod identity;
-pub(crate) mod job;
 mod key_stores;
-pub(crate) mod known_schemas;
-pub mod latency;
-pub(crate) mod limits;
-pub mod loggers;
-pub(crate) mod logins;
-pub(crate) mod mail;
 pub(crate) mod mirrors;
-pub(crate) mod owner;
 mod producer_count;
-pub(crate) mod producer_limit;
-pub(crate) mod quotas;
-pub(crate) mod raft_store;
-pub(crate) mod recent_log;
 pub(crate) mod refusals;
-pub(crate) mod report;
 pub(crate) mod request;
 pub(crate) mod routes;
-pub(crate) mod schema_check;
-pub(crate) mod share_counters;
 pub(crate) mod shared;
 pub(crate) mod sql_jobs;
-pub(crate) mod status;
-pub(crate) mod telemetry;
-pub(crate) mod throttles;
-pub(crate) mod token_credentials;
 pub(crate) mod view;
 pub(crate) mod wall_clock;

@@ -1,9 +1,9 @@
-//! Compares the producers of a node's replicas with [its limit](super::producer_limit).
+//! Compares the producers of a node's replicas with [its limit](crate::limits::producer_limit).
 
-use super::health::Finding;
-use super::producer_limit::IDLE_MIN;
 use super::shared::Shared;
 use super::view::Replicas;
+use crate::limits::producer_limit::IDLE_MIN;
+use crate::monitoring::health::Finding;
 use base::{Instant, Now};
 use seglog::producer::CROWDED_FROM;
 use std::sync::atomic::Ordering;

@@ -1,6 +1,6 @@
 //! Requests as owners get them, and their encoded responses.
 
-use crate::node::caller::Caller;
+use crate::security::caller::Caller;
 use base::Span;
 use bytes::Bytes;
 use seglog::disk::DiskFile;
@@ -50,7 +50,7 @@ pub struct Checks {
     /// For each topic or resource that the request changes, the error if the caller lacks the right.
     pub refusals: Vec<Option<ErrorCode>>,
     /// The schemas that were looked up for this request.
-    pub(crate) schemas: std::collections::BTreeSet<crate::node::known_schemas::SchemaRef>,
+    pub(crate) schemas: std::collections::BTreeSet<crate::schema_check::known_schemas::SchemaRef>,
     /// The compressed batches of a Produce request, until they are appended.
     pub(crate) batches: Validations,
     /// The new producers of a Produce request have passed the limit of producer ids.
@@ -71,7 +71,7 @@ pub(crate) type Validations = std::collections::BTreeMap<(usize, usize), Validat
 pub struct Validation {
     pub(crate) result: replica::Validated,
     /// Set if a job has also checked the records against their schemas.
-    pub(crate) violations: Option<super::schema_check::Violations>,
+    pub(crate) violations: Option<crate::schema_check::Violations>,
 }
 
 impl RawRequest {

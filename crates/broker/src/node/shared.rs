@@ -1,22 +1,22 @@
 //! What the owners of a node share besides partitions: the disks, the flushers, counters, producer ids.
 
-use crate::node::caller::Caller;
-use crate::node::connected::Connected;
-use crate::node::counters::Counters;
-use crate::node::directories::Directories;
-use crate::node::failed_logins::FailedLogins;
-use crate::node::health::Health;
-use crate::node::known_schemas::KnownSchemas;
-use crate::node::latency::Latencies;
-use crate::node::loggers::Loggers;
+use crate::directories::Directories;
+use crate::limits::quotas::{QuotaClient, QuotaUse};
+use crate::limits::throttles::Throttles;
+use crate::monitoring::connected::Connected;
+use crate::monitoring::counters::Counters;
+use crate::monitoring::health::Health;
+use crate::monitoring::latency::Latencies;
+use crate::monitoring::loggers::Loggers;
+use crate::monitoring::telemetry::Telemetry;
 use crate::node::mirrors::MirrorLinks;
-use crate::node::quotas::{QuotaClient, QuotaUse};
 use crate::node::sql_jobs::JobStatuses;
-use crate::node::telemetry::Telemetry;
-use crate::node::throttles::Throttles;
-use crate::node::token_credentials::TokenCredentials;
 use crate::node::view::View;
 use crate::node::wall_clock::WallClock;
+use crate::schema_check::known_schemas::KnownSchemas;
+use crate::security::caller::Caller;
+use crate::security::failed_logins::FailedLogins;
+use crate::security::token_credentials::TokenCredentials;
 use base::{Instant, ProducerId, Rng};
 use cluster::QuotaKey;
 use cluster::config::QuotaConfig;
@@ -39,12 +39,12 @@ pub struct Shared {
     pub(crate) is_disk_full: AtomicBool,
     pub(crate) data_dir: DataDir,
     /// `None` only in tests of single owners.
-    pub(crate) raft_store: Option<Arc<super::raft_store::RaftStore>>,
+    pub(crate) raft_store: Option<Arc<crate::raft_store::RaftStore>>,
     pub(crate) producer_ids: ProducerIds,
     /// The limit of the producers that its replicas track.
-    pub producer_limit: super::producer_limit::ProducerLimit,
+    pub producer_limit: crate::limits::producer_limit::ProducerLimit,
     /// What it has refused at its limits.
-    pub limits: Arc<super::limits::LimitUse>,
+    pub limits: Arc<crate::limits::LimitUse>,
     /// The levels of its log lines.
     pub loggers: Loggers,
     latencies: Mutex<Vec<Arc<Latencies>>>,

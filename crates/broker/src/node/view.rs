@@ -1,13 +1,13 @@
 //! The state that all owners share: the node, the metadata, the local partitions. A view is immutable and replaced as a
 //! whole.
 
-use crate::node::audit::{self, AuditLog};
-use crate::node::authorizer::Authorizer;
-use crate::node::caller::{Caller, is_of_workers};
 use crate::node::departures::Departures;
 use crate::node::identity::Address;
-use crate::node::logins::NodeLogins;
 use crate::node::routes::address_at_level;
+use crate::security::audit::{self, AuditLog};
+use crate::security::authorizer::Authorizer;
+use crate::security::caller::{Caller, is_of_workers};
+use crate::security::logins::NodeLogins;
 use auth::sasl::{Kerberos, Tokens};
 use auth::{Encryption, NodeSecret};
 use base::{BrokerId, LeaderEpoch, PartitionIndex, Span, TopicId, Uuid};

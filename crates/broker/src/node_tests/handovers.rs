@@ -2,9 +2,9 @@
 
 use super::Site;
 use super::requests::{batch, produce_request};
-use crate::node::effects::Input;
-use crate::node::mail::{Mail, MetadataMail};
-use crate::node::owner::Owner;
+use crate::owner::Owner;
+use crate::owner::effects::Input;
+use crate::owner::mail::{Mail, MetadataMail};
 use base::plant::{Bug, assert_caught};
 use cluster::config::ResourceKind;
 use wire::ErrorCode;

@@ -1,7 +1,7 @@
 //! Schema validation.
 
 use super::{Case, Trial, case, check};
-use crate::node::mail::SchemasMail;
+use crate::owner::mail::SchemasMail;
 use crate::{Input, Mail, Owner, SchemaCall, SchemaCallback};
 use schema_registry::api::{Method, Request};
 use std::sync::Arc;

@@ -150,7 +150,7 @@ fn unfinished_records_that_retention_deletes_are_reported() {
     assert_eq!(worker.after(35_000), 0);
     let (sender, receiver) = std::sync::mpsc::channel();
     let count = GroupsMail::Count(CensusCallback::new(move |census| sender.send(census).unwrap()));
-    worker.site.deliver(1, Owner::Groups, Input::Mail(crate::node::mail::Mail::Groups(count)));
+    worker.site.deliver(1, Owner::Groups, Input::Mail(crate::owner::mail::Mail::Groups(count)));
     worker.site.run(100);
     let losses = receiver.try_recv().unwrap().queues.losses.into_iter().map(|(_, loss, _)| loss);
     assert_eq!(Vec::from_iter(losses), [Loss { count: 3, range: 0..3 }]);

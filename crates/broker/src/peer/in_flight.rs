@@ -1,7 +1,7 @@
 //! Requests to other nodes that have no response yet.
 
 use super::Links;
-use crate::node::effects::Effects;
+use crate::owner::effects::Effects;
 use base::{BrokerId, Instant, Span};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

@@ -7,8 +7,8 @@
 
 mod login;
 
-use crate::node::effects::{Dial, Effects, Input, Level, LinkFailure, LinkId};
 use crate::node::identity::{Address, Identity, MIXED_RELEASES};
+use crate::owner::effects::{Dial, Effects, Input, Level, LinkFailure, LinkId};
 use auth::sasl::Client;
 use auth::sasl::scram::SaltedPassword;
 use base::{BrokerId, Instant, Rng, Span, Uuid, hit, planted};

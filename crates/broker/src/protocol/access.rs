@@ -3,9 +3,9 @@
 //! A row lists its needs; handlers name the resource and get the error code for the response. The authorizer decides.
 
 use super::Api;
-use crate::node::authorizer::{Action, CLUSTER_NAME, Operation, ResourceType};
-use crate::node::caller::Caller;
 use crate::node::view::View;
+use crate::security::authorizer::{Action, CLUSTER_NAME, Operation, ResourceType};
+use crate::security::caller::Caller;
 use base::{PartitionIndex, TopicId, Uuid};
 use cluster::Topic;
 use cluster::config::{ResourceKind, SqlJob};

@@ -2,20 +2,20 @@
 
 use super::access::Access;
 use super::{Malformed, Need, Operation, ResourceType, commands, outdated_links, refused};
-use crate::node::audit;
-use crate::node::caller::{COPIER, Caller};
-use crate::node::directories::Directories;
-use crate::node::health::Health;
-use crate::node::loggers::Loggers;
+use crate::directories::Directories;
+use crate::limits::quotas::{QuotaClient, QuotaUse};
+use crate::monitoring::health::Health;
+use crate::monitoring::loggers::Loggers;
+use crate::monitoring::telemetry::Telemetry;
 use crate::node::mirrors::MirrorLinks;
-use crate::node::owner::Owner;
-use crate::node::quotas::{QuotaClient, QuotaUse};
 use crate::node::request::RawRequest;
 use crate::node::shared::{ProducerIds, Shared};
 use crate::node::sql_jobs::JobStatuses;
-use crate::node::telemetry::Telemetry;
 use crate::node::view::View;
+use crate::owner::Owner;
 use crate::protocol::frame;
+use crate::security::audit;
+use crate::security::caller::{COPIER, Caller};
 use base::{Instant, Span};
 use bytes::Bytes;
 use cluster::QuotaKey;

@@ -41,6 +41,6 @@ pub(crate) use table::{CONTROLLER_BYTES_MAX, Handlers, Rows, Run};
 pub use table::{Row, StateOwner};
 pub(crate) use throttle_time::millis as throttle_millis;
 
-use crate::node::authorizer::{Operation, ResourceType};
+use crate::security::authorizer::{Operation, ResourceType};
 use access::NODE;
 use outcomes::{hide_storage_error, keep_first, outcome, refusal, refusal_code, repeated};

@@ -1,8 +1,8 @@
 //! The rows of the API table, and how an owner finds them. The table itself is in [`crate::api`].
 
 use super::{Handled, Malformed, Need, ViewContext};
-use crate::node::owner::Owner;
 use crate::node::request::RawRequest;
+use crate::owner::Owner;
 use bytes::Bytes;
 use cluster::controller::Reply as ControllerReply;
 use core::ops::RangeInclusive;

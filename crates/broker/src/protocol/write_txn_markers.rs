@@ -2,9 +2,9 @@
 //! admin clients that abort a hanging transaction. The response is sent when the markers are committed.
 
 use super::{Api, Need, Operation, ResourceType, encode};
-use crate::node::effects::Effects;
 use crate::node::request::{EncodedFrame, RawRequest};
 use crate::node::view::View;
+use crate::owner::effects::Effects;
 use wire::ErrorCode;
 use wire::write_txn_markers::{
     WritableTxnMarker, WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopic,

@@ -3,10 +3,10 @@
 
 use super::Reactor;
 use crate::node::anonymous::ClientAuthentication;
-use crate::node::caller::Principal;
-use crate::node::effects::Effects;
 use crate::node::request::RawRequest;
 use crate::node::view::View;
+use crate::owner::effects::Effects;
+use crate::security::caller::Principal;
 use base::planted;
 use wire::metadata::MetadataRequest;
 use wire::{ApiKey, Message as _, Reader};

@@ -1,9 +1,9 @@
 //! Requests that wait for a flush, so that they include the records that `acks=1` has acknowledged.
 
 use super::Reactor;
-use crate::node::effects::Effects;
-use crate::node::job::{Job, Trim};
+use crate::job::{Job, Trim};
 use crate::node::request::RawRequest;
+use crate::owner::effects::Effects;
 use base::{Instant, Now, Span};
 use std::collections::BTreeMap;
 use wire::list_offsets::ListOffsetsRequest;

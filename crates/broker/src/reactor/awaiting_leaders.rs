@@ -6,10 +6,10 @@
 //!   requests of the connection wait behind them.
 
 use super::Reactor;
-use crate::node::effects::Effects;
-use crate::node::owner::Owner;
 use crate::node::request::{ConnId, RawRequest, Token, WAIT_MAX};
 use crate::node::view::View;
+use crate::owner::Owner;
+use crate::owner::effects::Effects;
 use crate::protocol::{Access, Api};
 use base::{Instant, Now, PartitionIndex, Span, Uuid};
 use cluster::controller::Reply;

@@ -1,9 +1,9 @@
 //! Sends the responses of a connection in the order of its requests.
 
 use super::Receiver;
-use crate::node::caller::Caller;
-use crate::node::connected::Counted;
+use crate::monitoring::connected::Counted;
 use crate::node::request::{EncodedFrame, RawRequest};
+use crate::security::caller::Caller;
 use crate::session::Session;
 use base::Instant;
 use bytes::Bytes;

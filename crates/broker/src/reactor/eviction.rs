@@ -2,8 +2,8 @@
 //! after which every client library refreshes its metadata and looks for its coordinators again.
 
 use super::Reactor;
-use crate::node::effects::Effects;
 use crate::node::request::ConnId;
+use crate::owner::effects::Effects;
 use base::{PartitionIndex, planted};
 use cluster::Topic;
 

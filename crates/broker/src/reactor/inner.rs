@@ -4,11 +4,11 @@
 
 use super::Reactor;
 use super::connection::Connection;
-use crate::node::caller::Caller;
-use crate::node::effects::Effects;
-use crate::node::mail::{GatewayMail, LocalRequest};
 use crate::node::request::{ConnId, EncodedFrame, Token};
+use crate::owner::effects::Effects;
+use crate::owner::mail::{GatewayMail, LocalRequest};
 use crate::protocol::envelope;
+use crate::security::caller::Caller;
 use base::Now;
 use bytes::Bytes;
 use wire::{ErrorCode, RequestHead};

@@ -1,10 +1,10 @@
 //! Answers ListOffsets: at once, or by a job if it searches by timestamp. The job is repeated while it waits for the store.
 
 use super::Reactor;
-use crate::node::effects::Effects;
-use crate::node::job::{Job, Search};
-use crate::node::mail::StorageMail;
+use crate::job::{Job, Search};
 use crate::node::request::{EncodedFrame, RawRequest};
+use crate::owner::effects::Effects;
+use crate::owner::mail::StorageMail;
 use crate::protocol::list_offsets::{ListOffsets, MAX_TIMESTAMP, awaits_store, look_up_all};
 use crate::protocol::{Malformed, encode};
 use base::{Instant, Now, Span};

@@ -2,11 +2,11 @@
 
 use super::connection::Connection;
 use super::{Reactor, sasl};
-use crate::node::caller::Caller;
-use crate::node::effects::{Effects, Level};
-use crate::node::failed_logins::Turn;
 use crate::node::refusals::Joiner;
 use crate::node::request::{ConnId, EncodedFrame, RawRequest, Token};
+use crate::owner::effects::{Effects, Level};
+use crate::security::caller::Caller;
+use crate::security::failed_logins::Turn;
 use crate::session::{Directory, Handshake, Outcome, Session};
 use auth::sasl::Mechanism;
 use base::{Instant, Now};

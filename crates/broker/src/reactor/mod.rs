@@ -29,21 +29,21 @@ pub use connection::IN_FLIGHT_MAX;
 pub(crate) use inner::Receiver;
 pub(crate) use login::DelayedLogin;
 
-use crate::node::audit;
-use crate::node::caller::{Caller, Software};
-use crate::node::effects::{Effects, Input, Level};
+use crate::job::JobDone;
+use crate::limits::{Limit, LimitUse};
+use crate::monitoring::latency::Latencies;
 use crate::node::identity::Identity;
-use crate::node::job::JobDone;
-use crate::node::latency::Latencies;
-use crate::node::limits::{Limit, LimitUse};
-use crate::node::mail::{GroupsMail, Mail, MetadataMail, ReactorMail};
-use crate::node::owner::Owner;
 use crate::node::request::{Checks, ConnId, EncodedFrame, RawRequest, Token};
 use crate::node::shared::Shared;
 use crate::node::view::View;
+use crate::owner::Owner;
+use crate::owner::effects::{Effects, Input, Level};
+use crate::owner::mail::{GroupsMail, Mail, MetadataMail, ReactorMail};
 use crate::protocol::{
     Access, CONTROLLER_BYTES_MAX, Handled, Handlers, Malformed, Row, Rows, Run, ViewContext,
 };
+use crate::security::audit;
+use crate::security::caller::{Caller, Software};
 use crate::session::Entry;
 use base::{Instant, Now, hit};
 use bytes::Bytes;

@@ -1,13 +1,13 @@
-//! Throttles the first batches of new producers at the [limit of producer ids](crate::node::producer_limit).
+//! Throttles the first batches of new producers at the [limit of producer ids](crate::limits::producer_limit).
 //!
 //! Such a request waits with all later ones of its connection, or that is closed. An error response would let the
 //! next batch overtake it, because a partition accepts any sequence number from an unknown producer.
 
 use super::Reactor;
 use super::schema_checks::SchemaVerdicts;
-use crate::node::effects::Effects;
-use crate::node::limits::Limit;
+use crate::limits::Limit;
 use crate::node::request::RawRequest;
+use crate::owner::effects::Effects;
 use crate::protocol::Access;
 use crate::protocol::produce::Produce;
 use base::{Instant, Now, PartitionIndex, ProducerId, Span, TopicId};

@@ -5,8 +5,8 @@
 
 use super::Reactor;
 use super::connection::Connection;
-use crate::node::effects::Effects;
 use crate::node::request::ConnId;
+use crate::owner::effects::Effects;
 use base::{Now, planted};
 use bytes::Bytes;
 use wire::ApiKey;

@@ -1,8 +1,8 @@
 //! Produce requests that wait until their records are committed.
 
 use super::Reactor;
-use crate::node::effects::{Effects, Level};
 use crate::node::request::RawRequest;
+use crate::owner::effects::{Effects, Level};
 use crate::protocol::produce::response as produce_response;
 use base::{Instant, Now, hit};
 use std::collections::{BTreeMap, BTreeSet};

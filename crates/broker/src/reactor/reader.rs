@@ -4,8 +4,8 @@
 //! notifies the reader of new records. A fetch reads only partitions that are due, so its cost does not depend on how
 //! many others there are.
 
-use crate::node::owner::Owner;
 use crate::node::view::View;
+use crate::owner::Owner;
 use base::{EndOffset, PartitionIndex, TopicId, Uuid};
 use replica::{Replica, Waiter};
 use std::collections::{BTreeMap, BTreeSet};

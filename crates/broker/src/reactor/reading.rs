@@ -3,11 +3,11 @@
 use super::fetch::DelayedFetch;
 use super::reader::{CachedPartition, LogOffsets, Reader};
 use super::session::FetchContext;
-use crate::node::effects::Effects;
-use crate::node::job::Job;
-use crate::node::mail::StorageMail;
+use crate::job::Job;
 use crate::node::request::{EncodedFrame, Fragment};
 use crate::node::view::{BrokerEndpoint, View};
+use crate::owner::effects::Effects;
+use crate::owner::mail::StorageMail;
 use crate::protocol::fetch::Fetch;
 use crate::protocol::{Access, Api, Malformed, frame};
 use base::{BrokerId, EndOffset, LeaderEpoch, Now, PartitionIndex, hit};

@@ -1,8 +1,8 @@
 //! Answers a SaslAuthenticate request whose turn has come.
 
 use super::Reactor;
-use crate::node::effects::Effects;
 use crate::node::request::{EncodedFrame, RawRequest};
+use crate::owner::effects::Effects;
 use crate::protocol::sasl_authenticate::{SaslAuthenticate, accepted, refused};
 use crate::protocol::{Malformed, decode, encode};
 use crate::session::Outcome;

@@ -4,14 +4,14 @@
 //! request also waits until the records that are not accepted are stored there; the others are then appended.
 
 use super::Reactor;
-use crate::node::caller::Caller;
-use crate::node::effects::Effects;
-use crate::node::known_schemas::SchemaRef;
-use crate::node::mail::{DeadLetters, SchemaLookup, SchemasMail};
 use crate::node::request::RawRequest;
-use crate::node::schema_check::{DeadLetter, SchemaChecker, Violations};
+use crate::owner::effects::Effects;
+use crate::owner::mail::{DeadLetters, SchemaLookup, SchemasMail};
 use crate::protocol::Access;
 use crate::protocol::produce::Produce;
+use crate::schema_check::known_schemas::SchemaRef;
+use crate::schema_check::{DeadLetter, SchemaChecker, Violations};
+use crate::security::caller::Caller;
 use base::{Now, PartitionIndex};
 use cluster::Topic;
 use replica::ProduceError;

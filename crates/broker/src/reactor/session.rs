@@ -1,6 +1,6 @@
 //! Incremental fetch sessions (KIP-227): the client names its partitions once and then only what changes.
 
-use crate::node::caller::Caller;
+use crate::security::caller::Caller;
 use base::{Instant, Rng, Span, hit};
 use std::collections::BTreeMap;
 use std::sync::Arc;

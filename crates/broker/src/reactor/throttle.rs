@@ -3,12 +3,12 @@
 
 use super::Reactor;
 use super::fetch::DelayedFetch;
-use crate::node::caller::Caller;
-use crate::node::effects::Effects;
-use crate::node::quotas::QuotaClient;
+use crate::limits::quotas::QuotaClient;
 use crate::node::request::{ConnId, EncodedFrame, RawRequest, Token};
+use crate::owner::effects::Effects;
 use crate::protocol::StateOwner;
 use crate::protocol::throttle_time::{set_throttle_time, throttle_time};
+use crate::security::caller::Caller;
 use base::{Instant, Now, Span};
 use cluster::QuotaKey;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,10 +1,10 @@
 //! DeleteRecords requests that wait until the in-sync replicas have deleted the records.
 
 use super::Reactor;
-use crate::node::effects::{Effects, Level};
-use crate::node::job::Trimmed;
-use crate::node::mail::StorageMail;
+use crate::job::Trimmed;
 use crate::node::request::RawRequest;
+use crate::owner::effects::{Effects, Level};
+use crate::owner::mail::StorageMail;
 use crate::protocol::delete_records::{
     response as delete_records_response, timeout as delete_records_timeout,
 };

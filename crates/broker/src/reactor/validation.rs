@@ -5,9 +5,9 @@
 
 use super::Reactor;
 use super::schema_checks::SchemaVerdicts;
-use crate::node::effects::Effects;
-use crate::node::job::{Job, Unvalidated, Validate};
+use crate::job::{Job, Unvalidated, Validate};
 use crate::node::request::{RawRequest, Validation, Validations};
+use crate::owner::effects::Effects;
 use crate::protocol::Access;
 use crate::protocol::produce::Produce;
 use base::{Now, PartitionIndex};

@@ -7,9 +7,9 @@
 use super::Reactor;
 use super::append::{resume as resume_produce, resume_after_dead_letters as continue_produce};
 use super::schema_checks::SchemaVerdicts;
-use crate::node::effects::Effects;
-use crate::node::mail::{AddOrVerify, PartitionsToAdd, TransactionsMail};
 use crate::node::request::{ConnId, RawRequest};
+use crate::owner::effects::Effects;
+use crate::owner::mail::{AddOrVerify, PartitionsToAdd, TransactionsMail};
 use base::{Now, PartitionIndex, TopicId};
 use coordinator::Producer;
 use coordinator::transaction::TransactionalId;

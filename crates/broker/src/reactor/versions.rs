@@ -1,8 +1,8 @@
 //! Requests in versions that are not served.
 
 use super::Reactor;
-use crate::node::effects::{Effects, Level};
 use crate::node::request::{EncodedFrame, RawRequest};
+use crate::owner::effects::{Effects, Level};
 use crate::protocol::{Row, api_versions, old_records};
 use base::hit;
 use wire::ApiKey;

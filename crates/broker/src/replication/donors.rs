@@ -2,8 +2,8 @@
 //! (`docs/internals/design/replication.md`).
 
 use super::{Channel, Key, Replication};
-use crate::node::effects::{Effects, Level};
-use crate::node::mail::StorageMail;
+use crate::owner::effects::{Effects, Level};
+use crate::owner::mail::StorageMail;
 use base::{BrokerId, Instant, LeaderEpoch, Span, hit};
 use std::collections::BTreeSet;
 

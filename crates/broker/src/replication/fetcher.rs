@@ -7,8 +7,9 @@ use super::Key;
 use super::donors::Recoveries;
 use super::grouping::{forgotten_of, topics_of};
 use super::losses::{send_to_tier, truncate_or_copy_again, warn_of_lost_records};
-use crate::node::effects::{Effects, Level};
 use crate::node::shared::Shared;
+use crate::owner::effects::{Effects, Level};
+use crate::owner::mail::StorageMail;
 use base::{BrokerId, EndOffset, Instant, LeaderEpoch, Now, PartitionIndex, Span, TopicId, hit};
 use bytes::Bytes;
 use cluster::config::ReplicationConfig;
@@ -580,7 +581,7 @@ impl Context<'_> {
                     format!("Replica {name}-{index}: the leader sent a damaged batch: {error}"),
                 );
             }
-            FetchedError::Repaired => self.fx.send(crate::node::mail::StorageMail::Repaired(replica.clone())),
+            FetchedError::Repaired => self.fx.send(StorageMail::Repaired(replica.clone())),
             FetchedError::Append(seglog::AppendError::ShuttingDown) => {}
             FetchedError::Append(error) => {
                 self.fx.log(Level::Warn, format!("Replica {name}-{index}: append failed: {error}"));

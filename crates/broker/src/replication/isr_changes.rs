@@ -5,11 +5,11 @@
 //! (A8). A request without a reply is therefore repeated and never dropped.
 
 use super::Key;
-use crate::node::effects::{Effects, Level};
-use crate::node::mail::MetadataMail;
-use crate::node::owner::Owner;
-use crate::node::status::StatusBoard;
+use crate::monitoring::health::status::StatusBoard;
 use crate::node::view::View;
+use crate::owner::Owner;
+use crate::owner::effects::{Effects, Level};
+use crate::owner::mail::MetadataMail;
 use base::{BrokerId, Instant, Span, TopicId, hit, planted};
 use cluster::PartitionState;
 use cluster::controller::{Command, PartitionChange, Reply};

@@ -3,9 +3,9 @@
 //! Replication alone never does that. It happens after an unclean election, a recovery of the quorum, a restore from backups of
 //! different ages, or a power failure of the replicas of a topic that is not flushed.
 
-use crate::node::effects::{Effects, Level};
-use crate::node::job::Job;
-use crate::node::mail::StorageMail;
+use crate::job::Job;
+use crate::owner::effects::{Effects, Level};
+use crate::owner::mail::StorageMail;
 use base::{BrokerId, EndOffset, LeaderEpoch, Now, hit};
 use replica::{Replica, Truncation};
 use std::sync::Arc;

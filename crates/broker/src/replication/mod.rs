@@ -16,12 +16,12 @@ mod shutdown;
 #[cfg(test)]
 mod tests;
 
-use crate::node::effects::{Effects, Input, Level, LinkFailure, OwnerLoop};
+use crate::job::JobDone;
 use crate::node::identity::Identity;
-use crate::node::job::JobDone;
-use crate::node::mail::{Mail, ReplicationMail, StorageMail};
 use crate::node::shared::Shared;
 use crate::node::view::View;
+use crate::owner::effects::{Effects, Input, Level, LinkFailure, OwnerLoop};
+use crate::owner::mail::{Mail, ReplicationMail, StorageMail};
 use crate::peer::{LinkEvent, Links};
 use base::{BrokerId, EndOffset, LeaderEpoch, Now, PartitionIndex, Rng, TopicId, hit};
 use cluster::config::{ResourceKind, Throttled};

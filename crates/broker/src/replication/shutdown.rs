@@ -2,8 +2,8 @@
 //! (rule A30). Only then does it ask the controller for other leaders.
 
 use super::Replication;
-use crate::node::effects::{Effects, Level};
-use crate::node::mail::MetadataMail;
+use crate::owner::effects::{Effects, Level};
+use crate::owner::mail::MetadataMail;
 use base::{Instant, Span};
 use std::sync::atomic::Ordering;
 

@@ -1,9 +1,9 @@
 //! The definition of a coordinator for the runtime.
 
-use crate::node::counters::{Counters, LoadTimes};
-use crate::node::owner::Owner;
+use crate::monitoring::counters::{Counters, LoadTimes};
 use crate::node::shared::Shared;
 use crate::node::view::View;
+use crate::owner::Owner;
 use base::{Machine, Span, Timestamp, TopicId};
 use bytes::Bytes;
 use cluster::config::NodeConfig;
@@ -119,7 +119,7 @@ pub(crate) trait Coordinator:
     }
 
     /// The limit at which a reply refuses its command.
-    fn reached_limit(_reply: &Self::Reply) -> Option<crate::node::limits::Limit> {
+    fn reached_limit(_reply: &Self::Reply) -> Option<crate::limits::Limit> {
         None
     }
 

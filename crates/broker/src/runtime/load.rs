@@ -4,7 +4,7 @@
 //! written counts. The shard waits until it is committed.
 
 use super::{Coordinator, StoredRecord};
-use crate::node::job::{Load, Loaded};
+use crate::job::{Load, Loaded};
 use base::{PartitionIndex, Timestamp};
 use bytes::Bytes;
 use coordinator::Producer;

@@ -28,13 +28,13 @@ pub(crate) use requests::ShardCommands;
 #[cfg(test)]
 pub(crate) use waiting::WAITING_MAX;
 
-use crate::node::effects::{Effects, Input};
-use crate::node::health::{Check, Finding};
-use crate::node::job::JobDone;
-use crate::node::mail::Mail;
+use crate::job::JobDone;
+use crate::monitoring::health::{Check, Finding};
 use crate::node::request::{RawRequest, WAIT_MAX};
 use crate::node::shared::Shared;
 use crate::node::view::View;
+use crate::owner::effects::{Effects, Input};
+use crate::owner::mail::Mail;
 use crate::protocol::{Handlers, Malformed, decode};
 use base::{Instant, LeaderEpoch, Now, PartitionIndex, Rng, Span};
 use coordinator::Token;

@@ -1,9 +1,9 @@
 //! Requests that wait for the replies of one shard or of several, to become one response.
 
 use super::{Coordinator, OnCoordinator};
-use crate::node::effects::Effects;
 use crate::node::request::{EncodedFrame, RawRequest};
 use crate::node::view::View;
+use crate::owner::effects::Effects;
 use crate::protocol::{Malformed, ResponseOf, encode};
 use base::PartitionIndex;
 use bytes::Bytes;

@@ -8,12 +8,12 @@
 use super::Coordinator;
 use super::append::{Appended, append, client_error};
 use super::waiting::{WaitLimit, WaitingCommand, WaitingCommands};
-use crate::node::effects::{Effects, Level};
-use crate::node::job::{Job, Load, Loaded};
-use crate::node::mail::StorageMail;
-use crate::node::owner::Owner;
+use crate::job::{Job, Load, Loaded};
 use crate::node::shared::Shared;
 use crate::node::view::View;
+use crate::owner::Owner;
+use crate::owner::effects::{Effects, Level};
+use crate::owner::mail::StorageMail;
 use base::{EndOffset, Instant, LeaderEpoch, Machine, Now, PartitionIndex, Span, hit, planted};
 use coordinator::Token;
 use replica::Replica;

@@ -1,9 +1,9 @@
 //! Writes the records of the audit log to their topic, in the same way as dead letters. One batch is under way at a time;
-//! the others wait in [`AuditRecords`](crate::node::audit::AuditRecords).
+//! the others wait in [`AuditRecords`](crate::security::audit::AuditRecords).
 
 use super::Schemas;
 use super::dead_letters::{Asker, Batch};
-use crate::node::effects::Effects;
+use crate::owner::effects::Effects;
 use base::{Now, Span};
 use cluster::AUDIT_TOPIC;
 

@@ -1,12 +1,12 @@
 //! Records that a topic does not accept, on their way to the topic `dlq.TOPIC`. Their headers say why, as those of Kafka's
 //! dead-letter queues do (KIP-1191).
 
-use crate::node::effects::Effects;
-use crate::node::mail::DeadLetters;
-use crate::node::owner::Owner;
-use crate::node::schema_check::DeadLetter;
 use crate::node::shared::Shared;
 use crate::node::view::View;
+use crate::owner::Owner;
+use crate::owner::effects::Effects;
+use crate::owner::mail::DeadLetters;
+use crate::schema_check::DeadLetter;
 use base::{Instant, Now, PartitionIndex, TopicId};
 use bytes::Bytes;
 use replica::Replica;

@@ -1,9 +1,9 @@
 //! The schema registry as a coordinator: its log is the only partition of `_schemas`.
 
-use crate::node::counters::{Counters, LoadTimes};
-use crate::node::health::Finding;
-use crate::node::owner::Owner;
+use crate::monitoring::counters::{Counters, LoadTimes};
+use crate::monitoring::health::Finding;
 use crate::node::view::View;
+use crate::owner::Owner;
 use crate::runtime::{Coordinator, StoredRecord};
 use base::{Decision, EndOffset, Machine, Now, PartitionIndex, planted};
 use bytes::Bytes;

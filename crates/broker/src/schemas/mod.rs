@@ -12,19 +12,19 @@ mod used_ids;
 
 pub(crate) use machine::{Command, RegistryMachine};
 
-use crate::node::effects::{Effects, Input, OwnerLoop};
+use crate::job::JobDone;
 use crate::node::identity::Identity;
-use crate::node::job::JobDone;
-use crate::node::known_schemas::SchemaRef;
-use crate::node::mail::{
-    Mail, MetadataMail, ReactorMail, SchemaCall, SchemaCallback, SchemaLookup, SchemasMail,
-};
-use crate::node::owner::Owner;
 use crate::node::shared::Shared;
 use crate::node::view::View;
+use crate::owner::Owner;
+use crate::owner::effects::{Effects, Input, OwnerLoop};
+use crate::owner::mail::{
+    Mail, MetadataMail, ReactorMail, SchemaCall, SchemaCallback, SchemaLookup, SchemasMail,
+};
 use crate::peer::{InFlight, LinkEvent, Links};
 use crate::protocol::Handlers;
 use crate::runtime::{Runtime, ToOwner};
+use crate::schema_check::known_schemas::SchemaRef;
 use base::{BrokerId, Instant, Now, PartitionIndex, Rng, Span, hit};
 use cluster::SCHEMAS_TOPIC;
 use cluster::controller::Command as ControllerCommand;

@@ -1,8 +1,8 @@
 //! The schema registry in whole clusters.
 
-use crate::node::effects::Input;
-use crate::node::mail::{Mail, SchemaCall, SchemaCallback, SchemasMail};
-use crate::node::owner::Owner;
+use crate::owner::Owner;
+use crate::owner::effects::Input;
+use crate::owner::mail::{Mail, SchemaCall, SchemaCallback, SchemasMail};
 use crate::test_cluster::TestCluster;
 use cluster::{AUDIT_TOPIC, SCHEMAS_TOPIC};
 use schema_registry::api::{Method, Request, Response};

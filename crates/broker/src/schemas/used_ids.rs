@@ -4,10 +4,10 @@
 
 use super::machine::log_start;
 use super::{SHARD, Schemas};
-use crate::node::effects::Effects;
-use crate::node::health::{Check, Finding};
-use crate::node::mail::MetadataMail;
-use crate::node::owner::Owner;
+use crate::monitoring::health::{Check, Finding};
+use crate::owner::Owner;
+use crate::owner::effects::Effects;
+use crate::owner::mail::MetadataMail;
 use crate::protocol::schema_ids;
 use base::{EndOffset, Instant, Now, Span};
 use cluster::SCHEMAS_TOPIC;

@@ -6,9 +6,9 @@
 //! A client first sends SaslHandshake with the name of a mechanism, then the messages of the mechanism: in SaslAuthenticate
 //! requests, or as bare frames if the handshake had version 0. Only ApiVersions is answered before that.
 
-use crate::node::caller::Principal;
-use crate::node::token_credentials::TokenCredentials;
 use crate::node::view::View;
+use crate::security::caller::Principal;
+use crate::security::token_credentials::TokenCredentials;
 use auth::Secret;
 use auth::sasl::scram::{Credential, ScramMechanism};
 use auth::sasl::{

@@ -1,8 +1,8 @@
 use super::*;
-use crate::node::audit::NoAudit;
-use crate::node::authorizer::AllowAll;
 use crate::node::departures::Departures;
 use crate::node::view::{Node, Replicas};
+use crate::security::audit::NoAudit;
+use crate::security::authorizer::AllowAll;
 use auth::NodeSecret;
 use auth::delegation::{DelegationKey, password_of};
 use auth::sasl::{Account, Client, Tokens};

@@ -1,9 +1,9 @@
 //! Periodic work: opens partitions that had to wait, applies retention, and maintains and compacts logs.
 
 use super::Storage;
-use crate::node::effects::Effects;
-use crate::node::job::{ApplyRetention, Job, Retained, Upkeep};
-use crate::node::mail::ReplicationMail;
+use crate::job::{ApplyRetention, Job, Retained, Upkeep};
+use crate::owner::effects::Effects;
+use crate::owner::mail::ReplicationMail;
 use base::{Instant, Now, Span, TopicId, hit};
 
 impl Storage {

@@ -2,12 +2,10 @@
 //! moved while the node was down.
 
 use super::{FULL_RETRY, Storage};
-use crate::node::directories::Deletion;
-use crate::node::effects::{Effects, Level};
-use crate::node::job::{
-    Deletions, Discard, Discarded, Fate, Files, FindLeftovers, Job, Leftovers, Purged, Upkeep,
-};
-use crate::node::raft_store::METADATA_TOPIC;
+use crate::directories::Deletion;
+use crate::job::{Deletions, Discard, Discarded, Fate, Files, FindLeftovers, Job, Leftovers, Purged, Upkeep};
+use crate::owner::effects::{Effects, Level};
+use crate::raft_store::METADATA_TOPIC;
 use base::{BrokerId, Instant, Now, PartitionIndex, Span, TopicId, hit};
 use cluster::config::TopicConfig;
 use cluster::{DeletedTopic, Delta, Image, Topic};

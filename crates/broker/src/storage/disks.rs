@@ -1,9 +1,9 @@
 //! Watches the log directories: closes the replicas of one that has failed, and has them surveyed.
 
 use super::{Storage, partitions};
-use crate::node::effects::{Effects, Level};
-use crate::node::job::{Fate, Survey, Surveyed, Upkeep};
+use crate::job::{Fate, Survey, Surveyed, Upkeep};
 use crate::node::view::ViewChanges;
+use crate::owner::effects::{Effects, Level};
 use base::{Instant, Now, Span, Uuid};
 use cluster::config::is_balanced;
 use seglog::dir::JournalPlan;

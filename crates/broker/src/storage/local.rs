@@ -3,10 +3,10 @@
 use super::live_settings::LiveSettings;
 use super::partitions::{InTransit, Key, Remaining, Target};
 use super::{FULL_RETRY, Storage, partitions};
-use crate::node::effects::{Effects, Level};
-use crate::node::job::{Deletions, Job, OpenPartitions, OpenedPartitions, Wanted};
-use crate::node::mail::{Mail, everything};
+use crate::job::{Deletions, Job, OpenPartitions, OpenedPartitions, Wanted};
 use crate::node::view::{Replicas, View, ViewChanges};
+use crate::owner::effects::{Effects, Level};
+use crate::owner::mail::{Mail, everything};
 use base::{Instant, Now, Span, TopicId};
 use cluster::config::{ResourceKind, TopicConfig};
 use cluster::{Delta, Image};

@@ -16,13 +16,13 @@ mod scrubber;
 mod strays;
 mod tiers;
 
+use crate::job::{Fate, JobDone, UpkeepDone};
 use crate::node::departures::Departures;
-use crate::node::effects::{Effects, Input, OwnerLoop};
-use crate::node::job::{Fate, JobDone, UpkeepDone};
-use crate::node::mail::{Change, Mail, MetadataMail, StorageMail, StorageProgress, Update};
-use crate::node::owner::Owner;
 use crate::node::shared::Shared;
 use crate::node::view::{Node, View, ViewChanges};
+use crate::owner::Owner;
+use crate::owner::effects::{Effects, Input, OwnerLoop};
+use crate::owner::mail::{Change, Mail, MetadataMail, StorageMail, StorageProgress, Update};
 use base::{Instant, Now, Rng, Span};
 use cluster::Image;
 use deletion::Purge;

@@ -1,8 +1,8 @@
 //! Moves replicas between log directories: one at a time, in steps, at the configured rate.
 
 use super::{FULL_RETRY, Storage};
-use crate::node::effects::{Effects, Level};
-use crate::node::job::{Relocated, Relocation, Upkeep};
+use crate::job::{Relocated, Relocation, Upkeep};
+use crate::owner::effects::{Effects, Level};
 use base::{Instant, Now, Span};
 use replica::{MoveError, MoveStep};
 use seglog::OpenLogError;

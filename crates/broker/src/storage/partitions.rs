@@ -1,12 +1,12 @@
 //! Decides which partitions this node opens, closes and deletes, and their roles. The work on the disk is done by jobs
-//! of [`crate::node::job`].
+//! of [`crate::job`].
 
-pub(super) use crate::node::directories::Key;
-use crate::node::effects::{Effects, Level};
-use crate::node::job::{Discard, Fate, Files, Wanted};
-use crate::node::mail::StorageMail;
+pub(super) use crate::directories::Key;
+use crate::job::{Discard, Fate, Files, Wanted};
 use crate::node::shared::Shared;
 use crate::node::view::{Node, Replicas};
+use crate::owner::effects::{Effects, Level};
+use crate::owner::mail::StorageMail;
 use base::{BrokerId, EndOffset, LeaderEpoch, Now, PartitionIndex, Span, TopicId, hit, planted};
 use cluster::config::EPOCH_MARGIN;
 use cluster::config::{Durability, ResourceKind, TopicConfig};

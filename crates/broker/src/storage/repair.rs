@@ -4,13 +4,13 @@
 
 use super::partitions::{Key, Remaining};
 use super::{FULL_RETRY, Storage, partitions};
-use crate::node::effects::{Effects, Level};
-use crate::node::health::shell_word;
-use crate::node::health::{Check, Finding};
-use crate::node::job::Fate;
-use crate::node::mail::MetadataMail;
-use crate::node::owner::Owner;
+use crate::job::Fate;
+use crate::monitoring::health::shell_word;
+use crate::monitoring::health::{Check, Finding};
 use crate::node::view::{Replicas, ViewChanges};
+use crate::owner::Owner;
+use crate::owner::effects::{Effects, Level};
+use crate::owner::mail::MetadataMail;
 use base::{BrokerId, Instant, LeaderEpoch, Now, Span, Uuid, hit, planted};
 use cluster::Image;
 use cluster::controller::{Assignment, Command, Reply};

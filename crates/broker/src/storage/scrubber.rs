@@ -2,10 +2,10 @@
 //! for missing segments.
 
 use super::Storage;
-use crate::node::effects::{Effects, Level};
-use crate::node::health::{Check, Finding};
-use crate::node::job::{Inventoried, Pass, Scrub, Scrubbed, Upkeep};
+use crate::job::{Inventoried, Pass, Scrub, Scrubbed, Upkeep};
+use crate::monitoring::health::{Check, Finding};
 use crate::node::view::Replicas;
+use crate::owner::effects::{Effects, Level};
 use base::{Instant, Now, Span, planted};
 use replica::Replica;
 use std::sync::Arc;

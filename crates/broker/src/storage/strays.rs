@@ -1,9 +1,9 @@
 //! Reports the directories that belong to no topic. They may be all that is left of a topic that restored metadata have lost.
 
 use super::Storage;
-use crate::node::effects::Effects;
-use crate::node::health::{Check, Finding};
-use crate::node::job::{Leftovers, Upkeep};
+use crate::job::{Leftovers, Upkeep};
+use crate::monitoring::health::{Check, Finding};
+use crate::owner::effects::Effects;
 use base::{Instant, Span};
 use seglog::dir::LogDir;
 use std::collections::BTreeSet;

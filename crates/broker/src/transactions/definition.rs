@@ -1,9 +1,9 @@
 //! The definition of the transaction coordinator for the runtime.
 
-use crate::node::counters::{Counters, LoadTimes};
-use crate::node::owner::Owner;
+use crate::monitoring::counters::{Counters, LoadTimes};
 use crate::node::shared::Shared;
 use crate::node::view::View;
+use crate::owner::Owner;
 use crate::runtime::Coordinator;
 use base::Span;
 use bytes::Bytes;

@@ -5,9 +5,9 @@
 //! offsets of the transaction.
 
 use super::Context;
-use crate::node::mail::{GroupsMail, OffsetsMarker};
-use crate::node::owner::Owner;
 use crate::node::request::RawRequest;
+use crate::owner::Owner;
+use crate::owner::mail::{GroupsMail, OffsetsMarker};
 use base::PartitionIndex;
 use cluster::OFFSETS_TOPIC;
 use coordinator::Producer;

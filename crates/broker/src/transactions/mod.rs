@@ -16,14 +16,14 @@ mod marker_sender;
 mod marker_writer;
 mod verification;
 
-use crate::node::effects::{Effects, Input, Level, OwnerLoop};
+use crate::job::JobDone;
 use crate::node::identity::Identity;
-use crate::node::job::JobDone;
-use crate::node::mail::{Mail, MetadataMail, TransactionsMail};
-use crate::node::owner::Owner;
 use crate::node::request::RawRequest;
 use crate::node::shared::Shared;
 use crate::node::view::View;
+use crate::owner::Owner;
+use crate::owner::effects::{Effects, Input, Level, OwnerLoop};
+use crate::owner::mail::{Mail, MetadataMail, TransactionsMail};
 use crate::peer::{LinkEvent, Links};
 use crate::protocol::{Handlers, Malformed, write_txn_markers};
 use crate::runtime::{self, Runtime, ToOwner};

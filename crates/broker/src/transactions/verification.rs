@@ -8,7 +8,7 @@
 //! because the link is shared, and is asked again after a pause.
 
 use super::{Context, UNAVAILABLE};
-use crate::node::mail::{AddOrVerify, Mail, PartitionsToAdd};
+use crate::owner::mail::{AddOrVerify, Mail, PartitionsToAdd};
 use crate::peer::InFlight;
 use crate::runtime::Runtime;
 use base::{BrokerId, Instant, PartitionIndex, Span, hit, planted};

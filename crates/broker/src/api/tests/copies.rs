@@ -1,8 +1,8 @@
 //! Topics that are copied from another cluster: who may write to them, and what becomes of them.
 
 use crate::gateway::tests::call_as;
-use crate::node::caller::Caller;
-use crate::node::mail::Target;
+use crate::owner::mail::Target;
+use crate::security::caller::Caller;
 use crate::test_cluster::TestCluster;
 use base::plant::{self, Bug};
 use base::{BrokerId, EndOffset, PartitionIndex, TopicId, Uuid};

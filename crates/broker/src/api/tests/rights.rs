@@ -10,9 +10,9 @@ mod tokens;
 mod users;
 
 use super::*;
-use crate::node::authorizer::{Action, Authorizer};
-use crate::node::caller::Principal;
 use crate::protocol::Right;
+use crate::security::authorizer::{Action, Authorizer};
+use crate::security::caller::Principal;
 use cluster::Image;
 use core::iter::once;
 use requests::{CASES, Case, joining, offset_commit};

@@ -4,7 +4,7 @@ use super::cursor::{Cursor, Found, STEP_BYTES, read_request, waiter};
 use super::partition::HostedSharePartition;
 use super::requests::{FetchLimits, PartitionOutcome, Pending};
 use super::{Context, Queues};
-use crate::node::effects::Level;
+use crate::owner::effects::Level;
 use base::{EndOffset, Timestamp};
 use bytes::Bytes;
 use coordinator::share::{Acquisition, OfferedBatch, SharePartition};

@@ -2,9 +2,9 @@
 
 use super::sessions::Part;
 use super::{Context, pop_due, remote};
-use crate::node::effects::{Input, Level};
 use crate::node::identity::Identity;
-use crate::node::owner::Owner;
+use crate::owner::Owner;
+use crate::owner::effects::{Input, Level};
 use crate::peer::{InFlight, LinkEvent, Links};
 use crate::runtime::{Runtime, ToOwner};
 use base::{BrokerId, Instant, Rng, Span};

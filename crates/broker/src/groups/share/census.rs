@@ -2,8 +2,8 @@
 
 use super::Queues;
 use super::partition::HostedSharePartition;
-use crate::node::mail::{Blockage, LOSS_REPORTED_FOR, Loss, QueueCensus, QueueName};
 use crate::node::view::View;
+use crate::owner::mail::{Blockage, LOSS_REPORTED_FOR, Loss, QueueCensus, QueueName};
 use base::{Instant, Now, Span};
 use coordinator::share::ShareKey;
 use core::ops::Range;

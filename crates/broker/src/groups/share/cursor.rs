@@ -1,9 +1,9 @@
 //! Reads the batches of a partition for a share partition, without waiting for the disk.
 
-use crate::node::effects::Effects;
-use crate::node::job::{Job, Prefetch};
-use crate::node::mail::StorageMail;
-use crate::node::owner::Owner;
+use crate::job::{Job, Prefetch};
+use crate::owner::Owner;
+use crate::owner::effects::Effects;
+use crate::owner::mail::StorageMail;
 use base::{EndOffset, Instant, LeaderEpoch, Span};
 use bytes::Bytes;
 use core::ops::Range;

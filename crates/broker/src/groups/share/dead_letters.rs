@@ -9,7 +9,7 @@ use super::partition::HostedSharePartition;
 use super::remote::Call;
 use super::sessions::Part;
 use super::{Context, Queues};
-use crate::node::effects::Level;
+use crate::owner::effects::Level;
 use base::{Instant, PartitionIndex, Span};
 use cluster::config::{
     DEAD_LETTERS_ENABLE_KEY, DeadLetterConfig, MIRROR_LINK_KEY, NamedDeadLetterTopic, ResourceKind,

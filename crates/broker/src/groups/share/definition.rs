@@ -1,8 +1,8 @@
 //! The share coordinator, for the runtime.
 
-use crate::node::counters::{Counters, LoadTimes};
-use crate::node::owner::Owner;
+use crate::monitoring::counters::{Counters, LoadTimes};
 use crate::node::view::View;
+use crate::owner::Owner;
 use crate::runtime::Coordinator;
 use bytes::Bytes;
 use cluster::SHARE_STATE_TOPIC;

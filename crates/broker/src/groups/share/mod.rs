@@ -24,13 +24,13 @@ pub(crate) use requests::{Acknowledgements, FetchLimits, NEEDS, ShareRequest, Sh
 pub(crate) use sessions::Part;
 
 use super::creations::Creations;
-use crate::node::effects::{Effects, Input};
+use crate::job::JobDone;
 use crate::node::identity::Identity;
-use crate::node::job::JobDone;
-use crate::node::mail::{GroupsMail, Mail};
 use crate::node::request::RawRequest;
 use crate::node::shared::Shared;
 use crate::node::view::View;
+use crate::owner::effects::{Effects, Input};
+use crate::owner::mail::{GroupsMail, Mail};
 use crate::protocol::{Handlers, Malformed};
 use crate::runtime::{Coordinator as _, OnCoordinator, Runtime};
 use base::{Instant, Now, Rng};

@@ -4,7 +4,7 @@
 use super::calls::Purpose;
 use super::remote::{Answer, Call};
 use super::{Context, Queues};
-use crate::node::effects::Level;
+use crate::owner::effects::Level;
 use base::{Instant, LeaderEpoch, PartitionIndex, Rng, Span, Timestamp, TopicId};
 use cluster::config::{DeliveryConfig, StartAt};
 use coordinator::group::{GroupId, MemberId};

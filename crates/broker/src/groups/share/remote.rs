@@ -1,7 +1,7 @@
 //! Calls as requests to other nodes.
 
 use super::sessions::Part;
-use crate::node::effects::Effects;
+use crate::owner::effects::Effects;
 use crate::peer::Links;
 use base::BrokerId;
 use bytes::Bytes;

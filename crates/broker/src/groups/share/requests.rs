@@ -2,11 +2,11 @@
 
 use super::sessions::{CLOSING, Connection, OPENING, Part, SessionKey};
 use super::{Context, Queues};
-use crate::node::authorizer::{Operation, ResourceType};
-use crate::node::limits::Limit;
+use crate::limits::Limit;
 use crate::node::request::{EncodedFrame, RawRequest};
 use crate::node::view::View;
 use crate::protocol::{Access, Malformed, Need};
+use crate::security::authorizer::{Operation, ResourceType};
 use base::{Instant, Span};
 use bytes::Bytes;
 use coordinator::group::{GroupId, MemberId};

@@ -3,8 +3,8 @@
 use super::{
     begin_join, commit, commit_codes, commit_request, committed, fetch_request, heartbeat, join, join_request,
 };
-use crate::node::owner::Owner;
 use crate::node::request::WAIT_MAX;
+use crate::owner::Owner;
 use crate::test_node::{Hold, TestNode};
 use cluster::OFFSETS_TOPIC;
 use wire::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};

@@ -3,7 +3,7 @@
 
 use super::{Measured, Metadata};
 use crate::metadata::forwarding::Requester;
-use crate::node::effects::{Effects, Level};
+use crate::owner::effects::{Effects, Level};
 use base::{BrokerId, Now, Span};
 use cluster::Resource;
 use cluster::config::{Cause, DEGRADED_KEY, ResourceKind, allows_auto_demotion};

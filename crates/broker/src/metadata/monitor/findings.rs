@@ -2,10 +2,10 @@
 
 use super::prober::{Port, Unreachable};
 use super::{Measured, Metadata};
-use crate::node::effects::{Effects, Level};
-use crate::node::health::{Check, Finding};
-use crate::node::report::NodeFinding;
-use crate::node::status::Standing;
+use crate::monitoring::health::report::NodeFinding;
+use crate::monitoring::health::status::Standing;
+use crate::monitoring::health::{Check, Finding};
+use crate::owner::effects::{Effects, Level};
 use base::{BrokerId, Instant, Now, Span, hit};
 use cluster::config::{Cause, Demotion, producer_ids_max};
 use cluster::health::{PAUSES_MIN, STALLED_FLUSH};

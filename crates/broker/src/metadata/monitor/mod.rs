@@ -13,12 +13,12 @@ mod standing;
 mod traffic;
 
 use super::Metadata;
-use crate::node::effects::{Effects, Input};
-use crate::node::health::Check;
+use crate::monitoring::health::Check;
+use crate::monitoring::health::report::Report;
+use crate::monitoring::health::status::{Reports, Standing, Status};
 use crate::node::identity::{Address, Identity};
-use crate::node::report::Report;
-use crate::node::status::{Reports, Standing, Status};
 use crate::node::wall_clock::continued;
+use crate::owner::effects::{Effects, Input};
 use base::{BrokerId, Instant, Now, Rng, Span};
 use clocks::Clocks;
 use cluster::health::{Demotions, Diagnosis, SLOW_FLUSH, Vitals};

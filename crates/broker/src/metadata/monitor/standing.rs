@@ -2,9 +2,9 @@
 //! store it, never learns that it has lost its partitions, and would hold their clients until they refresh.
 
 use super::{Measured, Metadata};
-use crate::node::effects::Effects;
-use crate::node::mail::ReactorMail;
-use crate::node::status::Standing;
+use crate::monitoring::health::status::Standing;
+use crate::owner::effects::Effects;
+use crate::owner::mail::ReactorMail;
 use base::{BrokerId, Instant, Span, planted};
 
 /// A broker is superseded if it applies no metadata for this long after others have seen it sidelined,

@@ -3,8 +3,8 @@
 
 use super::Metadata;
 use crate::metadata::forwarding::Requester;
-use crate::node::effects::{Effects, Level};
-use crate::node::health::{Check, Finding};
+use crate::monitoring::health::{Check, Finding};
+use crate::owner::effects::{Effects, Level};
 use base::{Instant, Now, Span};
 use cluster::config::TRAFFIC_BALANCER_KEY;
 use cluster::controller::Command;

@@ -1,7 +1,7 @@
 //! The login of a link, by PLAIN or SCRAM.
 
 use super::{Links, State};
-use crate::node::effects::Effects;
+use crate::owner::effects::Effects;
 use base::{Instant, Span};
 use wire::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
 use wire::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};

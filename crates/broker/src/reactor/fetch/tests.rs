@@ -406,7 +406,8 @@ fn followers_get_all_records_in_any_order_of_events() {
 
 #[test]
 fn a_fetch_of_the_node_itself_leaves_no_reader() {
-    use crate::node::{caller::Caller, mail::LocalRequest};
+    use crate::owner::mail::LocalRequest;
+    use crate::security::caller::Caller;
     let mut node = TestNode::new();
     let request = wire::encode_request(1, None, VERSION, &fetch((0, -1), &[(0, 0), (1, 0)], 0)).unwrap();
     let caller = Caller::new([127, 0, 0, 1].into(), "PLAINTEXT".into()).into();

@@ -1,8 +1,8 @@
 //! Whole clusters: what was acknowledged survives its leader.
 
-use crate::node::effects::Input;
-use crate::node::mail::{Mail, StorageMail};
-use crate::node::owner::Owner;
+use crate::owner::Owner;
+use crate::owner::effects::Input;
+use crate::owner::mail::{Mail, StorageMail};
 use crate::test_cluster::TestCluster;
 use bytes::Bytes;
 use seglog::disk::{Disk as _, OpenMode};

@@ -4,11 +4,11 @@
 mod network;
 
 use crate::node::departures::Departures;
-use crate::node::effects::OwnerLoop as _;
 use crate::node::identity::{Address, Identity};
-use crate::node::mail::MetadataMail;
 use crate::node::shared::Shared;
 use crate::node::view::{Node as NodeSettings, Replicas, View, ViewChanges};
+use crate::owner::effects::OwnerLoop as _;
+use crate::owner::mail::MetadataMail;
 use crate::replication::Replication;
 use crate::{ConnId, Effects, Fragment, Input, Job, LinkId, Mail, Owner, Reactor};
 use base::{BrokerId, LeaderEpoch, Machine as _, Now, PartitionIndex, Rng, Span, TopicId, Uuid};
@@ -130,7 +130,7 @@ impl World {
             directory: "data".into(),
             authorizer: Arc::new(crate::AllowAll),
             secret,
-            audit: Arc::new(crate::node::audit::NoAudit),
+            audit: Arc::new(crate::security::audit::NoAudit),
             tokens: Arc::new(auth::sasl::NoTokens),
             kerberos: Arc::new(auth::sasl::NoKerberos),
             check_stores: crate::NO_STORES,

@@ -4,10 +4,9 @@
 //! because it has a field for everything: the name of a topic is that of a counter, its partition is what to add, and the
 //! partition in the response is the new total.
 
-use crate::node::counters::LoadTimes;
-use crate::node::owner::Owner;
-use crate::node::shared;
+use crate::monitoring::counters::{self, LoadTimes};
 use crate::node::view::View;
+use crate::owner::Owner;
 use crate::protocol::{Api, Need};
 use crate::runtime::{Coordinator, CoordinatorContext, OnCoordinator, ShardCommands};
 use base::{Decision, Machine, Now};
@@ -71,7 +70,7 @@ impl Coordinator for Counters {
 
     fn configure(_soft: &mut (), _view: &View, _batch_bytes_max: u32) {}
 
-    fn load_times(counters: &shared::Counters) -> &LoadTimes {
+    fn load_times(counters: &counters::Counters) -> &LoadTimes {
         &counters.group_loads
     }
 

@@ -2,10 +2,10 @@
 
 mod counters;
 
-use crate::node::effects::{Effects, Input};
-use crate::node::job::Job;
-use crate::node::mail::{Mail, MetadataMail};
-use crate::node::owner::Owner;
+use crate::job::Job;
+use crate::owner::Owner;
+use crate::owner::effects::{Effects, Input};
+use crate::owner::mail::{Mail, MetadataMail};
 use crate::runtime::Runtime;
 use crate::test_cluster::TestCluster;
 use base::plant::{Bug, arm};

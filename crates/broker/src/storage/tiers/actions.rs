@@ -2,11 +2,11 @@
 
 use super::requests::Purpose;
 use super::{Key, Part, Storage, Tiers};
-use crate::node::effects::{Effects, Level};
-use crate::node::health::{Check, Finding};
-use crate::node::job::{Addressee, Fate, TierDone, TierJob, TierOutcome, TierWork};
-use crate::node::mail::ReplicationMail;
+use crate::job::{Addressee, Fate, TierDone, TierJob, TierOutcome, TierWork};
+use crate::monitoring::health::{Check, Finding};
 use crate::node::view::Node;
+use crate::owner::effects::{Effects, Level};
+use crate::owner::mail::ReplicationMail;
 use base::{EndOffset, Now};
 use cluster::Image;
 use cluster::config::{ResourceKind, manifest_settings};

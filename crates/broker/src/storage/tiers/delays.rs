@@ -2,7 +2,7 @@
 
 use super::findings::and_others;
 use super::{Part, Storage};
-use crate::node::health::Finding;
+use crate::monitoring::health::Finding;
 use base::{Instant, Span};
 use cluster::config::READ_BACK_KEY;
 use std::sync::PoisonError;

@@ -1,7 +1,7 @@
 //! Tracks how fast the fullest disk with a tiered replica fills.
 
-use crate::node::effects::{Effects, Level};
-use crate::node::job::FullestDisk;
+use crate::job::FullestDisk;
+use crate::owner::effects::{Effects, Level};
 use crate::storage::partitions::Key;
 use base::{Instant, Span};
 use std::collections::VecDeque;

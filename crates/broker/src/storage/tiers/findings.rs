@@ -3,8 +3,8 @@
 use super::losses::SAVE_LOCAL;
 use super::marker::Marker;
 use super::{Part, Storage};
-use crate::node::effects::{Effects, Level};
-use crate::node::health::{Check, Finding};
+use crate::monitoring::health::{Check, Finding};
+use crate::owner::effects::{Effects, Level};
 use base::{Instant, Now, Span};
 use cluster::Delta;
 use cluster::config::{PURGE_SUSPENDED_KEY, REMOTE_URL_KEY, ResourceKind, TIERING_KEY, is_tiering_requested};

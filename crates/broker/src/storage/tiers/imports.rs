@@ -2,7 +2,7 @@
 //! same name may have a tier too.
 
 use super::Storage;
-use crate::node::health::shell_word;
+use crate::monitoring::health::shell_word;
 use cluster::tier::TierId;
 use std::collections::{BTreeMap, BTreeSet};
 use tier::{Failure, tier_folder};

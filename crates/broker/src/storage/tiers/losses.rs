@@ -3,8 +3,8 @@
 
 use super::findings::and_others;
 use super::{Part, Storage};
-use crate::node::effects::{Effects, Level};
-use crate::node::health::{Check, Finding, shell_word};
+use crate::monitoring::health::{Check, Finding, shell_word};
+use crate::owner::effects::{Effects, Level};
 use base::EndOffset;
 use seglog::dir::LogDir;
 use std::sync::Arc;

@@ -15,11 +15,11 @@ mod scrubbing;
 
 use super::Storage;
 use super::partitions::{Key, keys_of};
-use crate::node::effects::Effects;
-use crate::node::job::{Addressee, TierJob};
-use crate::node::mail::MetadataMail;
-use crate::node::owner::Owner;
+use crate::job::{Addressee, TierJob};
 use crate::node::view::Node;
+use crate::owner::Owner;
+use crate::owner::effects::Effects;
+use crate::owner::mail::MetadataMail;
 use base::{EndOffset, Instant, LeaderEpoch, Now, PartitionIndex, Rng, Span};
 use cluster::Delta;
 use cluster::config::{Cut, Cuts, ResourceKind};

@@ -1,7 +1,7 @@
 //! The queue of a node's read-backs. Only a few run at once, so that they leave bandwidth to consumers.
 
 use super::Key;
-use crate::node::job::Addressee;
+use crate::job::Addressee;
 use std::collections::VecDeque;
 use tier::{Requester, Task, TierPartition};
 

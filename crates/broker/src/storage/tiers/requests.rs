@@ -3,8 +3,8 @@
 use super::marker::MarkerWatch;
 use super::read_backs::{ReadBack, ReadBacks};
 use super::{Key, Storage};
-use crate::node::effects::{Effects, ObjectRequest};
-use crate::node::job::Addressee;
+use crate::job::Addressee;
+use crate::owner::effects::{Effects, ObjectRequest};
 use base::{Instant, Now, Span};
 use cluster::tier::ObjectName;
 use replica::{Event, Notice};

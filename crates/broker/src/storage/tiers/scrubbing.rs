@@ -3,8 +3,8 @@
 use super::findings::and_others;
 use super::requests::Purpose;
 use super::{Key, Part, Storage};
-use crate::node::effects::Effects;
-use crate::node::health::Finding;
+use crate::monitoring::health::Finding;
+use crate::owner::effects::Effects;
 use base::{Instant, Span};
 use cluster::config::{REMOTE_SCRUB_INTERVAL_KEY, REMOTE_SCRUB_RATE_KEY};
 

@@ -379,7 +379,7 @@ pub(super) const CASES: &[(ApiKey, Case)] = &[
     }),
     (ApiKey::DescribeQuorum, |guarded| {
         let partitions = vec![RequestPartitionData::default()];
-        let topic_name = crate::node::raft_store::METADATA_TOPIC.into();
+        let topic_name = crate::raft_store::METADATA_TOPIC.into();
         let topics = vec![RequestTopicData { topic_name, partitions, ..Default::default() }];
         let request = DescribeQuorumRequest { topics, ..Default::default() };
         latest(guarded, "request", &request, |r| once(r.error_code))

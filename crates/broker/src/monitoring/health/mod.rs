@@ -1,0 +1,202 @@
+//! What is wrong with a node, for `ottla doctor`, `ottla cluster info`, the console and the metrics.
+
+pub(crate) mod report;
+pub(crate) mod status;
+
+use base::BrokerId;
+use cluster::tier::Coverage;
+pub use report::NodeFinding;
+pub use status::{Standing, Status, StatusBoard};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, PoisonError};
+
+/// What a finding is about.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Check {
+    /// The node reaches a controller.
+    Quorum,
+    /// It follows the controller that the other nodes have.
+    Isolation,
+    /// Its flushes return in time.
+    Flush,
+    /// It reaches the other brokers.
+    Peers,
+    /// Its clock agrees with the other nodes.
+    Clock,
+    /// Its process runs without pauses.
+    Pauses,
+    /// Its coordinators can load their partitions.
+    Coordinators,
+    /// It may lead partitions.
+    Demotion,
+    /// Its replicas are undamaged.
+    Damage,
+    /// Its disk has space.
+    Disk,
+    /// It can open more files.
+    Files,
+    /// Its certificates are valid.
+    Certificates,
+    /// Its settings are those of the other brokers.
+    Settings,
+    /// Its groups lose no records, and are not held up.
+    Groups,
+    /// It and the other brokers accept each other.
+    Trust,
+    /// It has room for more connections and producers.
+    Limits,
+    /// The leaders share the traffic evenly.
+    Traffic,
+    /// Its tiered partitions reach their store.
+    Tier,
+    /// The store has the records of its former replicas.
+    Retained,
+}
+
+/// Something that is wrong.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Finding {
+    /// Whether clients are affected now. Otherwise it is a warning.
+    pub is_fault: bool,
+    /// A sentence without a full stop.
+    pub what: String,
+    /// What the operator can do, likewise.
+    pub remedy: String,
+}
+
+/// The latest findings of each check.
+#[derive(Debug, Default)]
+pub struct Health {
+    /// By check and by the part of the node that has made it.
+    findings: Mutex<BTreeMap<(Check, &'static str), Vec<Finding>>>,
+    /// Losses that are not saved yet, by check and subject, such as a group.
+    losses: Mutex<BTreeMap<(Check, String), Finding>>,
+    is_store_failing: AtomicBool,
+    tier_coverage: Mutex<Option<Coverage>>,
+    /// The measurements behind them.
+    pub board: StatusBoard,
+}
+
+impl Check {
+    /// All of them.
+    pub const ALL: [Self; 19] = [
+        Self::Quorum,
+        Self::Isolation,
+        Self::Flush,
+        Self::Peers,
+        Self::Clock,
+        Self::Pauses,
+        Self::Coordinators,
+        Self::Demotion,
+        Self::Damage,
+        Self::Disk,
+        Self::Files,
+        Self::Certificates,
+        Self::Settings,
+        Self::Groups,
+        Self::Trust,
+        Self::Limits,
+        Self::Traffic,
+        Self::Tier,
+        Self::Retained,
+    ];
+
+    /// Its name in responses and metrics.
+    #[must_use]
+    pub fn name(self) -> String {
+        format!("{self:?}").to_lowercase()
+    }
+}
+
+impl Finding {
+    /// Something that affects clients now.
+    pub fn fault(what: impl Into<String>, remedy: impl Into<String>) -> Self {
+        Self { is_fault: true, what: what.into(), remedy: remedy.into() }
+    }
+
+    /// Something that may affect them later.
+    pub fn warning(what: impl Into<String>, remedy: impl Into<String>) -> Self {
+        Self { is_fault: false, ..Self::fault(what, remedy) }
+    }
+
+    pub(crate) fn about(self, node: BrokerId, check: Check) -> NodeFinding {
+        let Self { is_fault, what, remedy } = self;
+        NodeFinding { node, check: check.name(), is_fault, what, remedy }
+    }
+}
+
+impl std::fmt::Display for Finding {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}. {}", self.what, self.remedy)
+    }
+}
+
+impl Health {
+    /// Replaces the findings of a check.
+    pub fn set(&self, check: Check, findings: impl IntoIterator<Item = Finding>) {
+        self.set_part(check, "", findings);
+    }
+
+    /// The same for a check that several parts of the node make.
+    pub fn set_part(&self, check: Check, part: &'static str, findings: impl IntoIterator<Item = Finding>) {
+        let findings = findings.into_iter().collect();
+        self.findings.lock().unwrap_or_else(PoisonError::into_inner).insert((check, part), findings);
+    }
+
+    pub(crate) fn set_store_failing(&self, is_failing: bool) {
+        self.is_store_failing.store(is_failing, Ordering::Relaxed);
+    }
+
+    /// Whether a finding about tiered storage may keep records on the disks.
+    #[must_use]
+    pub fn is_store_failing(&self) -> bool {
+        self.is_store_failing.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_tier_coverage(&self, coverage: Option<Coverage>) {
+        *self.tier_coverage.lock().unwrap_or_else(PoisonError::into_inner) = coverage;
+    }
+
+    /// The worst among the partitions with uploaded records that this node leads.
+    #[must_use]
+    pub fn tier_coverage(&self) -> Option<Coverage> {
+        *self.tier_coverage.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Keeps a loss reported after its check no longer sees it. It replaces the last one of its subject.
+    pub fn note_loss(&self, check: Check, subject: String, finding: Finding) {
+        self.losses.lock().unwrap_or_else(PoisonError::into_inner).insert((check, subject), finding);
+    }
+
+    /// The losses since the last call.
+    pub fn take_losses(&self) -> BTreeMap<(Check, String), Finding> {
+        std::mem::take(&mut self.losses.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// The findings of this node, which has the id `own`.
+    pub(crate) fn findings_of(&self, own: BrokerId) -> Vec<NodeFinding> {
+        self.findings().into_iter().map(|(check, finding)| finding.about(own, check)).collect()
+    }
+
+    /// The same, followed by the findings about the other nodes.
+    #[must_use]
+    pub fn findings_of_cluster(&self, own: BrokerId) -> Vec<NodeFinding> {
+        [self.findings_of(own), self.board.status().of_others.clone()].concat()
+    }
+
+    /// The findings of all checks, deduplicated by text. The part whose name sorts first wins.
+    #[must_use]
+    pub fn findings(&self) -> Vec<(Check, Finding)> {
+        let (parts, mut seen) =
+            (self.findings.lock().unwrap_or_else(PoisonError::into_inner), BTreeSet::new());
+        let all = parts.iter().flat_map(|((check, _), own)| own.iter().map(|finding| (*check, finding)));
+        all.filter(|(_, it)| seen.insert(&it.what)).map(|(check, it)| (check, it.clone())).collect()
+    }
+}
+
+/// A path as one argument of a command that the operator pastes into a shell.
+#[must_use]
+pub fn shell_word(text: &str) -> std::borrow::Cow<'_, str> {
+    shlex::try_quote(text).unwrap_or(text.into())
+}
