@@ -15,7 +15,7 @@ use crate::owner::effects::Effects;
 use crate::protocol::produce::{Produce, accepted, failed, refused};
 use crate::protocol::throttle_millis;
 use crate::reactor::Reactor;
-use crate::reactor::produce::{DelayedProduce, Part};
+use crate::reactor::produce::delayed::{DelayedProduce, Part};
 use base::{Now, PartitionIndex, Span};
 use cluster::Topic;
 use std::sync::Arc;

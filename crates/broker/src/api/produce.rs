@@ -6,7 +6,7 @@ use super::Malformed;
 use crate::node::request::RawRequest;
 use crate::owner::effects::Effects;
 use crate::reactor::Reactor;
-use crate::reactor::append::verify;
+use crate::reactor::produce::append::verify;
 use base::Now;
 use cluster::config::RESTORE_CLIENT_ID;
 

@@ -5,7 +5,7 @@ pub(super) use crate::protocol::sasl_authenticate::SaslAuthenticate;
 use super::Malformed;
 use crate::node::request::RawRequest;
 use crate::owner::effects::Effects;
-use crate::reactor::sasl::authenticate;
+use crate::reactor::login::sasl::authenticate;
 use crate::reactor::{DelayedLogin, Reactor};
 use base::Now;
 

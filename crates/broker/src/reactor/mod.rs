@@ -2,7 +2,6 @@
 //! other requests on to their owners. One thread drives it; it never blocks.
 
 mod admission;
-pub(crate) mod append;
 pub(crate) mod awaiting_flushes;
 mod awaiting_leaders;
 mod connection;
@@ -10,19 +9,11 @@ mod eviction;
 pub(crate) mod fetch;
 mod inner;
 mod list_offsets;
-mod login;
-mod new_producers;
+pub(crate) mod login;
 mod ordering;
 pub(crate) mod produce;
-pub(crate) mod reader;
-mod reading;
-pub(crate) mod sasl;
-pub(crate) mod schema_checks;
-pub(crate) mod session;
 mod throttle;
 mod trim;
-mod validation;
-pub(crate) mod verification;
 mod versions;
 
 pub use connection::IN_FLIGHT_MAX;
@@ -68,13 +59,13 @@ pub struct Reactor {
     was_registered: bool,
     pub(crate) shared: Arc<Shared>,
     connections: BTreeMap<ConnId, Connection>,
-    pub(crate) produces: produce::DelayedProduces,
-    verifying: verification::AwaitingVerification,
+    pub(crate) produces: produce::delayed::DelayedProduces,
+    verifying: produce::verification::AwaitingVerification,
     fetches: fetch::Fetches,
     delete_records: trim::DeleteRecordsPurgatory,
     searches: list_offsets::Searches,
     awaiting_flushes: awaiting_flushes::AwaitingFlushes,
-    turns: new_producers::Turns,
+    turns: produce::new_producers::Turns,
     awaiting_leaders: awaiting_leaders::AwaitingLeaders,
     logins: login::Logins,
     muted: throttle::Muted,
@@ -117,7 +108,7 @@ impl Reactor {
         shared: Arc<Shared>,
         (rows, handlers): (Rows, Handlers<Handler>),
     ) -> Self {
-        let sessions = session::Sessions::new(id, view.node.config.fetch.sessions_max);
+        let sessions = fetch::session::Sessions::new(id, view.node.config.fetch.sessions_max);
         let latencies = shared.latencies_of_reactor();
         Self {
             id,
@@ -127,13 +118,13 @@ impl Reactor {
             view,
             shared,
             connections: BTreeMap::new(),
-            produces: produce::DelayedProduces::default(),
-            verifying: verification::AwaitingVerification::default(),
+            produces: produce::delayed::DelayedProduces::default(),
+            verifying: produce::verification::AwaitingVerification::default(),
             fetches: fetch::Fetches::new(sessions),
             delete_records: trim::DeleteRecordsPurgatory::default(),
             searches: list_offsets::Searches::default(),
             awaiting_flushes: awaiting_flushes::AwaitingFlushes::default(),
-            turns: new_producers::Turns::new(),
+            turns: produce::new_producers::Turns::new(),
             awaiting_leaders: awaiting_leaders::AwaitingLeaders::default(),
             logins: login::Logins::default(),
             muted: throttle::Muted::default(),

@@ -3,13 +3,13 @@
 //! Such a request waits with all later ones of its connection, or that is closed. An error response would let the
 //! next batch overtake it, because a partition accepts any sequence number from an unknown producer.
 
-use super::Reactor;
 use super::schema_checks::SchemaVerdicts;
 use crate::limits::Limit;
 use crate::node::request::RawRequest;
 use crate::owner::effects::Effects;
 use crate::protocol::Access;
 use crate::protocol::produce::Produce;
+use crate::reactor::Reactor;
 use base::{Instant, Now, PartitionIndex, ProducerId, Span, TopicId};
 use std::collections::BTreeSet;
 use wire::Records;
@@ -20,7 +20,7 @@ use wire::record::BatchHeader;
 const WATCHED_FROM: usize = 5;
 
 /// The tickets of the requests that wait, by their turn. Bounded by the longest delay.
-pub(super) type Turns = BTreeSet<(Instant, u64)>;
+pub(in crate::reactor) type Turns = BTreeSet<(Instant, u64)>;
 
 impl Reactor {
     /// Applies the limit of producer ids. Returns the request if it may continue, and `None` if it is delayed or its
@@ -54,7 +54,7 @@ impl Reactor {
         None
     }
 
-    pub(super) fn expire_turns(&mut self, now: Now, fx: &mut Effects) {
+    pub(in crate::reactor) fn expire_turns(&mut self, now: Now, fx: &mut Effects) {
         while self.turns.first().is_some_and(|(at, _)| *at <= now.mono)
             && let Some((_, ticket)) = self.turns.pop_first()
         {

@@ -1,10 +1,10 @@
 //! Answers a SaslAuthenticate request whose turn has come.
 
-use super::Reactor;
 use crate::node::request::{EncodedFrame, RawRequest};
 use crate::owner::effects::Effects;
 use crate::protocol::sasl_authenticate::{SaslAuthenticate, accepted, refused};
 use crate::protocol::{Malformed, decode, encode};
+use crate::reactor::Reactor;
 use crate::session::Outcome;
 use base::Now;
 use wire::ErrorCode;

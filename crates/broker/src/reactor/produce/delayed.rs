@@ -1,9 +1,9 @@
 //! Produce requests that wait until their records are committed.
 
-use super::Reactor;
 use crate::node::request::RawRequest;
 use crate::owner::effects::{Effects, Level};
 use crate::protocol::produce::response as produce_response;
+use crate::reactor::Reactor;
 use base::{Instant, Now, hit};
 use std::collections::{BTreeMap, BTreeSet};
 use wire::ErrorCode;

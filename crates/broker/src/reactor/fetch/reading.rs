@@ -1,6 +1,6 @@
 //! Reads the partitions of a fetch, and encodes its response.
 
-use super::fetch::DelayedFetch;
+use super::DelayedFetch;
 use super::reader::{CachedPartition, LogOffsets, Reader};
 use super::session::FetchContext;
 use crate::job::Job;

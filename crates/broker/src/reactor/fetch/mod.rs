@@ -2,10 +2,11 @@
 //!
 //! As in Kafka, a connection has one fetch in progress; later ones are queued.
 
+mod reader;
+mod reading;
+pub(crate) mod session;
+
 use super::Reactor;
-use super::reader::{Reader, ReaderKind, TopicChange};
-use super::reading::{FetchResult, read_partitions, response as fetch_response};
-use super::session::{BegunSession, FetchContext, Fetcher, Sessions};
 use crate::job::{Job, Prefetch};
 use crate::limits::Limit;
 use crate::node::request::{ConnId, RawRequest};
@@ -13,8 +14,11 @@ use crate::owner::effects::{Effects, Level};
 use crate::protocol::fetch::{refusal as fetch_refusal, throttled as fetch_throttled, unreadable_bytes};
 use base::{Instant, Now, hit};
 use cluster::partition::Incarnation;
+use reader::{Reader, ReaderKind, TopicChange};
+use reading::{FetchResult, read_partitions, response as fetch_response};
 use replica::Isolation;
 use seglog::{ReadError, ReadSlice};
+use session::{BegunSession, FetchContext, Fetcher, Sessions};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use wire::ErrorCode;
 use wire::fetch::FetchRequest;

@@ -1,7 +1,9 @@
 //! Logins: the messages of SASL, and the responses to failed logins, which are delayed so that guessing takes time.
 
+pub(crate) mod sasl;
+
+use super::Reactor;
 use super::connection::Connection;
-use super::{Reactor, sasl};
 use crate::node::refusals::Joiner;
 use crate::node::request::{ConnId, EncodedFrame, RawRequest, Token};
 use crate::owner::effects::{Effects, Level};

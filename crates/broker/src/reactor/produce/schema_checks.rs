@@ -3,12 +3,12 @@
 //! A request with a schema that this node does not know waits until the registry has returned it. If a topic has dead letters, a
 //! request also waits until the records that are not accepted are stored there; the others are then appended.
 
-use super::Reactor;
 use crate::node::request::RawRequest;
 use crate::owner::effects::Effects;
 use crate::owner::mail::{DeadLetters, SchemaLookup, SchemasMail};
 use crate::protocol::Access;
 use crate::protocol::produce::Produce;
+use crate::reactor::Reactor;
 use crate::schema_check::known_schemas::SchemaRef;
 use crate::schema_check::{DeadLetter, SchemaChecker, Violations};
 use crate::security::caller::Caller;

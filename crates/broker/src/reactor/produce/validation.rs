@@ -3,13 +3,13 @@
 //! A few kilobytes can expand to gigabytes, so the reactor decompresses only so much for one request. A job does the rest, and the
 //! connection is not read meanwhile. That bounds the jobs, and a client that closes it after `acks=0` loses nothing.
 
-use super::Reactor;
 use super::schema_checks::SchemaVerdicts;
 use crate::job::{Job, Unvalidated, Validate};
 use crate::node::request::{RawRequest, Validation, Validations};
 use crate::owner::effects::Effects;
 use crate::protocol::Access;
 use crate::protocol::produce::Produce;
+use crate::reactor::Reactor;
 use base::{Now, PartitionIndex};
 use wire::Records;
 use wire::produce::ProduceRequest;
@@ -67,7 +67,13 @@ impl Reactor {
     }
 
     /// The job of a request has ended.
-    pub(super) fn validated(&mut self, ticket: u64, batches: Validations, now: Now, fx: &mut Effects) {
+    pub(in crate::reactor) fn validated(
+        &mut self,
+        ticket: u64,
+        batches: Validations,
+        now: Now,
+        fx: &mut Effects,
+    ) {
         let Some(raw) = self.verifying.request(ticket) else { return };
         raw.checks.batches.extend(batches);
         if let Some(connection) = self.connections.get_mut(&raw.token.conn) {

@@ -1,7 +1,6 @@
 //! Appends the records of a Produce request, once its schemas and its transaction are verified.
 
-use super::Reactor;
-use super::produce::{DelayedProduce, Part};
+use super::delayed::{DelayedProduce, Part};
 use super::schema_checks::SchemaVerdicts;
 use super::verification::{Unverified, UnverifiedPartition, VerificationResults};
 use crate::limits::Limit;
@@ -10,6 +9,7 @@ use crate::owner::effects::Effects;
 use crate::owner::mail::AddOrVerify;
 use crate::protocol::produce::{ADDS_PARTITIONS, Produce, accepted, failed, refusal_of, refused};
 use crate::protocol::{Access, Malformed, decode, throttle_millis};
+use crate::reactor::Reactor;
 use base::{Now, PartitionIndex, Span};
 use bytes::Bytes;
 use cluster::{AUDIT_TOPIC, IDEMPOTENCY_KEYS_TOPIC, Topic};
@@ -24,7 +24,7 @@ use wire::record::BatchHeader;
 use wire::{ErrorCode, Records};
 
 /// Continues a request whose dead letters are stored. If they could not be, the client has to send it again.
-pub(super) fn resume_after_dead_letters(
+pub(in crate::reactor) fn resume_after_dead_letters(
     reactor: &mut Reactor,
     raw: RawRequest,
     (verdicts, is_written): (SchemaVerdicts, bool),
@@ -111,7 +111,7 @@ fn transaction(
 }
 
 /// Continues a request whose transaction has been verified.
-pub(super) fn resume(
+pub(in crate::reactor) fn resume(
     reactor: &mut Reactor,
     raw: RawRequest,
     (replies, verdicts): (&VerificationResults, SchemaVerdicts),

@@ -4,12 +4,12 @@
 //!
 //! Later Produce requests of the same connection wait behind them, so that a producer's batches stay in order.
 
-use super::Reactor;
 use super::append::{resume as resume_produce, resume_after_dead_letters as continue_produce};
 use super::schema_checks::SchemaVerdicts;
 use crate::node::request::{ConnId, RawRequest};
 use crate::owner::effects::Effects;
 use crate::owner::mail::{AddOrVerify, PartitionsToAdd, TransactionsMail};
+use crate::reactor::Reactor;
 use base::{Now, PartitionIndex, TopicId};
 use coordinator::Producer;
 use coordinator::transaction::TransactionalId;
@@ -63,7 +63,7 @@ pub(crate) struct AwaitingVerification {
 
 impl AwaitingVerification {
     /// Keeps a request until its batches are validated, its schemas are looked up or its dead letters are stored. Returns its number.
-    pub(super) fn keep(&mut self, raw: RawRequest, verdicts: SchemaVerdicts) -> u64 {
+    pub(in crate::reactor) fn keep(&mut self, raw: RawRequest, verdicts: SchemaVerdicts) -> u64 {
         self.last += 1;
         let (ticket, conn) = (self.last, raw.token.conn);
         self.connections.insert(ticket, conn);
@@ -72,11 +72,11 @@ impl AwaitingVerification {
         ticket
     }
 
-    pub(super) fn request(&mut self, ticket: u64) -> Option<&mut RawRequest> {
+    pub(in crate::reactor) fn request(&mut self, ticket: u64) -> Option<&mut RawRequest> {
         self.waiting.get_mut(self.connections.get(&ticket)?).map(|waiting| &mut waiting.raw)
     }
 
-    pub(super) fn closed(&mut self, conn: ConnId) {
+    pub(in crate::reactor) fn closed(&mut self, conn: ConnId) {
         if let Some(waiting) = self.waiting.remove(&conn) {
             self.connections.remove(&waiting.ticket);
         }
@@ -110,7 +110,7 @@ impl Reactor {
     }
 
     /// Handles a request again whose batches were validated, or whose schemas were looked up.
-    pub(super) fn handle_again(&mut self, ticket: u64, now: Now, fx: &mut Effects) {
+    pub(in crate::reactor) fn handle_again(&mut self, ticket: u64, now: Now, fx: &mut Effects) {
         let Some(conn) = self.verifying.connections.remove(&ticket) else { return };
         let Some(Waiting { raw, later, .. }) = self.verifying.waiting.remove(&conn) else { return };
         for raw in core::iter::once(raw).chain(later) {
@@ -119,7 +119,13 @@ impl Reactor {
     }
 
     /// The dead letters of a request are stored, or could not be.
-    pub(super) fn dead_letters_written(&mut self, ticket: u64, is_written: bool, now: Now, fx: &mut Effects) {
+    pub(in crate::reactor) fn dead_letters_written(
+        &mut self,
+        ticket: u64,
+        is_written: bool,
+        now: Now,
+        fx: &mut Effects,
+    ) {
         let Some(conn) = self.verifying.connections.remove(&ticket) else { return };
         let Some(Waiting { raw, verdicts, later, .. }) = self.verifying.waiting.remove(&conn) else { return };
         if let Err(malformed) = continue_produce(self, raw, (verdicts, is_written), now, fx) {
@@ -131,7 +137,13 @@ impl Reactor {
     }
 
     /// The transaction was verified, or refused.
-    pub(super) fn partitions_added(&mut self, ticket: u64, codes: &[ErrorCode], now: Now, fx: &mut Effects) {
+    pub(in crate::reactor) fn partitions_added(
+        &mut self,
+        ticket: u64,
+        codes: &[ErrorCode],
+        now: Now,
+        fx: &mut Effects,
+    ) {
         let Some(conn) = self.verifying.connections.remove(&ticket) else { return };
         let Some(Waiting { raw, partitions, verdicts, later, .. }) = self.verifying.waiting.remove(&conn)
         else {
