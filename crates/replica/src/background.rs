@@ -1,6 +1,5 @@
 //! The background work of one partition: checkpoints, compaction and retention.
 
-use crate::maintenance::Need;
 use crate::{Inner, Replica};
 use base::{EndOffset, Now, Span, Timestamp, hit};
 use seglog::disk::DiskError;
@@ -14,6 +13,17 @@ const COMPACTION_MEMORY: usize = 16 << 20;
 
 /// Deletions of one partition in a pass of retention: it may be written to meanwhile.
 const DELETIONS_MAX: usize = 100;
+
+/// What a partition needs after an append.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Need {
+    /// Nothing new.
+    Nothing,
+    /// It was idle before, and is to be inspected.
+    Inspection,
+    /// So much was written since the last checkpoint that the next one is due at once.
+    Checkpoint,
+}
 
 /// In which queues of [`crate::maintenance::Maintenance`] a partition is.
 #[derive(Debug, Default)]

@@ -1,8 +1,12 @@
 //! The log directories of a node, as its partitions need them: a flusher for each, and checkpoints and compactions for all.
 
+mod run;
+
+pub use run::JobDone;
+
 use crate::effects::{Effects, Level, LogLine};
 use crate::flusher::{FlushTimes, Flusher};
-use crate::jobs::{Job, JobDone};
+use crate::jobs::Job;
 use crate::maintenance::Maintenance;
 use crate::{Appended, Copied, Replica};
 use base::{EndOffset, Instant, Now, Span, Timestamp};

@@ -1,7 +1,8 @@
 //! What a call asks the node to do: jobs to run, events to pass on, lines to log.
 
+use crate::Replica;
 use crate::jobs::Job;
-use crate::{Replica, Waiter};
+use crate::wait::{Notice, Waiter};
 use std::sync::Arc;
 
 /// What follows from a call, in order. The node carries it out.
@@ -43,17 +44,6 @@ pub struct Loss {
     pub cause: String,
     /// What the operator can do.
     pub remedy: &'static str,
-}
-
-/// Why a waiter is notified.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Notice {
-    /// The records are committed, or deleted by all in-sync replicas.
-    Committed,
-    /// They may never be: the replica has lost the leadership, or the partition is deleted.
-    Lost,
-    /// About so many bytes more can be read.
-    Readable(u64),
 }
 
 /// A line for the log. Never one per request.

@@ -1,7 +1,7 @@
 //! The follower's side of replication: from where it fetches, how it stores the response, and what it reports.
 
+use crate::background::Need;
 use crate::lead::Written;
-use crate::maintenance::Need;
 use crate::role::Role;
 use crate::{Inner, Notice, Replica, Waiter};
 use base::{BrokerId, EndOffset, LeaderEpoch, Now, hit, planted};
@@ -271,8 +271,8 @@ impl Inner {
         };
         let known = follows.follower.high_watermark();
         follows.follower.appended(self.log.end(), response);
-        let is_flushed = self.config.durability == Durability::Flushed
-            || batches.is_some_and(crate::flusher::has_abort_marker);
+        let is_flushed =
+            self.config.durability == Durability::Flushed || batches.is_some_and(crate::has_abort_marker);
         let reports = follows.follower.report() != follows.reported;
         self.bytes += bytes;
         let needs_flush = is_flushed && bytes > 0 && self.flush.request();

@@ -35,16 +35,15 @@ mod tiered;
 mod unlinked;
 mod unwritten;
 mod verification;
-
 mod wait;
 
 pub use accept::{Accepted, Validated, Validator, codec_of, plain_records};
 pub use background::Compaction;
-pub use data_dir::DataDir;
-pub use effects::{Effects, Event, Level, LogLine, Loss, Notice};
-pub use flusher::{FLUSH_TRACKS, FlushDone, FlushTimes, FlushTurn};
+pub use data_dir::{DataDir, JobDone};
+pub use effects::{Effects, Event, Level, LogLine, Loss};
+pub use flusher::{FLUSH_TRACKS, FlushDone, FlushTimes};
 pub use follow::{Copied, Fetched, FetchedError, FollowerPosition, Stored, Truncation};
-pub use jobs::{Job, JobDone};
+pub use jobs::{FlushTurn, Job};
 pub use lead::FollowerFetch;
 pub use log_start::LogStart;
 pub use meter::{Meter, Transfer};
@@ -54,15 +53,15 @@ pub use scrub::{ScrubCursor, ScrubStep};
 pub use snapshot::ReplicaSnapshot;
 pub use tiered::{AWAITS_STORE, Downloads, Hold, Pressure, TierState, UploadError, rebuild_object};
 pub use verification::{Verification, VerificationGuard};
-pub use wait::Waiter;
+pub use wait::{Notice, Waiter};
 
 use accept::thin;
 use background::Background;
+use background::Need;
 use base::{
     EndOffset, LastOffset, LeaderEpoch, Now, PartitionIndex, ProducerId, Span, Timestamp, TopicId, planted,
 };
 use cluster::config::{Durability, TopicConfig};
-use maintenance::Need;
 use read::Bounds;
 use refusal::{refusal, refused_batch};
 use role::Role;
@@ -73,7 +72,7 @@ use settings::{log_config, rules};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use wait::Waiters;
 use wire::ErrorCode;
-use wire::record::{Batch, BatchHeader, CheckedBatches};
+use wire::record::{Batch, BatchHeader, CheckedBatches, EndTxn};
 
 /// When a produce request is answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -511,7 +510,7 @@ impl Inner {
         let committed = leader.high_watermark();
         let appended = self.log.append(batches, origin, leader.epoch, now);
         let appended = appended.map_err(|error| refusal(error, committed))?;
-        let has_abort = !matches!(origin, Origin::Client { .. }) && flusher::has_abort_marker(batches);
+        let has_abort = !matches!(origin, Origin::Client { .. }) && has_abort_marker(batches);
         if has_abort {
             leader.require_flush(appended.end);
         }
@@ -558,6 +557,12 @@ impl Inner {
         self.log.replicated_to(high_watermark);
         self.waiters.committed(high_watermark, self.committed_bytes, self.bytes)
     }
+}
+
+/// Whether batches have an abort marker, which even a `replicated` topic flushes (rule C20).
+fn has_abort_marker(batches: &CheckedBatches<'_>) -> bool {
+    batches.iter().filter_map(|batch| seglog::marker_of(&batch)).any(|marker| marker.end == EndTxn::Abort)
+        && !planted!(C20)
 }
 
 fn not_leader() -> ProduceError {

@@ -4,7 +4,7 @@
 //! its first append, and again for as long as it is written to. Few jobs run at a time, so that a thousand busy partitions
 //! do not delay the flusher.
 
-use crate::background::{Compaction, Findings};
+use crate::background::{Compaction, Findings, Need};
 use crate::effects::{Effects, Event, Level};
 use crate::jobs::Job;
 use crate::{DataDir, Replica};
@@ -23,17 +23,6 @@ const CHECKPOINTS_MAX: usize = 2;
 #[derive(Debug, Default)]
 pub(crate) struct Maintenance {
     state: Mutex<State>,
-}
-
-/// What a partition needs after an append.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Need {
-    /// Nothing new.
-    Nothing,
-    /// It was idle before, and is to be inspected.
-    Inspection,
-    /// So much was written since the last checkpoint that the next one is due at once.
-    Checkpoint,
 }
 
 #[derive(Debug, Default)]

@@ -1,6 +1,5 @@
 //! Requests and readers that wait for a partition's high watermark.
 
-use crate::Notice;
 use base::EndOffset;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,6 +13,17 @@ pub struct Waiter {
     pub ticket: u64,
     /// The partition's place in the request.
     pub part: u32,
+}
+
+/// Why a waiter is notified.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Notice {
+    /// The records are committed, or deleted by all in-sync replicas.
+    Committed,
+    /// They may never be: the replica has lost the leadership, or the partition is deleted.
+    Lost,
+    /// About so many bytes more can be read.
+    Readable(u64),
 }
 
 /// All that wait for one partition. Bounded by the requests in flight and the number of readers.

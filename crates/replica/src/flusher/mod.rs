@@ -14,7 +14,7 @@ pub use timer::FlushTimes;
 pub use tracks::FLUSH_TRACKS;
 
 use crate::effects::{Effects, Event};
-use crate::jobs::Job;
+use crate::jobs::{FlushTurn, Job};
 use crate::{Bounds, Replica};
 use base::{EndOffset, Instant, Now, Span, hit, planted};
 use core::mem::take;
@@ -25,7 +25,6 @@ use seglog::text::Offsets;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
 use timer::FlushTimer;
 use tracks::{JOURNAL, KINDS, Tracks, UPKEEP};
-use wire::record::{CheckedBatches, EndTxn};
 
 /// The pause of a partition whose round lacked disk space, memory or open files.
 const PAUSE: Span = Span::from_millis(100);
@@ -35,15 +34,6 @@ const TIDY_AFTER: Span = Span::from_millis(500);
 
 /// From this duration on, rounds save flushes.
 const SLOW_ROUND: Span = Span::from_secs(1);
-
-/// A turn of a track: a round, or upkeep. The turns of one track do not overlap.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct FlushTurn {
-    /// The number of the log directory, among those that were opened.
-    pub dir: usize,
-    /// Below [`FLUSH_TRACKS`].
-    pub track: usize,
-}
 
 /// The result of a turn.
 #[derive(Debug)]
@@ -324,10 +314,4 @@ impl Flusher {
             .write_high_watermarks(&high_watermarks)
             .and_then(|()| self.dir.close(&ends, &starts, broker_epoch));
     }
-}
-
-/// Whether batches have an abort marker, which even a `replicated` topic flushes (rule C20).
-pub(crate) fn has_abort_marker(batches: &CheckedBatches<'_>) -> bool {
-    batches.iter().filter_map(|batch| seglog::marker_of(&batch)).any(|marker| marker.end == EndTxn::Abort)
-        && !planted!(C20)
 }
