@@ -5,57 +5,44 @@
 //! for a flush, and no two of them are held at once. What else follows from a call is returned as [`Effects`].
 #![forbid(unsafe_code)]
 
-mod accept;
+mod append;
 mod background;
 mod coordinator;
-mod copy;
 mod data_dir;
 mod effects;
 mod flusher;
-mod follow;
-mod handover;
 mod jobs;
-mod lead;
 mod log_start;
-mod lost_markers;
-mod maintenance;
 mod meter;
-mod producers;
 mod read;
-mod refusal;
-mod relocate;
+mod replication;
 mod role;
 pub mod scan;
-mod scrub;
-mod search;
 mod settings;
 mod snapshot;
-mod tail_recovery;
 mod tiered;
-mod unlinked;
-mod unwritten;
-mod verification;
 mod wait;
 
-pub use accept::{Accepted, Validated, Validator, codec_of, plain_records};
+pub use append::accept::{Accepted, Validated, Validator, codec_of, plain_records};
+pub use append::verification::{Verification, VerificationGuard};
 pub use background::Compaction;
+pub use background::relocate::{MoveError, MoveStep};
+pub use background::scrub::{ScrubCursor, ScrubStep};
 pub use data_dir::{DataDir, JobDone};
 pub use effects::{Effects, Event, Level, LogLine, Loss};
 pub use flusher::{FLUSH_TRACKS, FlushDone, FlushTimes};
-pub use follow::{Copied, Fetched, FetchedError, FollowerPosition, Stored, Truncation};
 pub use jobs::{FlushTurn, Job};
-pub use lead::FollowerFetch;
 pub use log_start::LogStart;
 pub use meter::{Meter, Transfer};
 pub use read::{Isolation, KnownProducer, LocalPartition, Position, Read, ReadError, ReadRequest};
-pub use relocate::{MoveError, MoveStep};
-pub use scrub::{ScrubCursor, ScrubStep};
+pub use replication::follow::{Copied, Fetched, FetchedError, FollowerPosition, Stored, Truncation};
+pub use replication::lead::FollowerFetch;
 pub use snapshot::ReplicaSnapshot;
 pub use tiered::{AWAITS_STORE, Downloads, Hold, Pressure, TierState, UploadError, rebuild_object};
-pub use verification::{Verification, VerificationGuard};
 pub use wait::{Notice, Waiter};
 
-use accept::thin;
+use append::accept::thin;
+use append::refusal::{refusal, refused_batch};
 use background::Background;
 use background::Need;
 use base::{
@@ -63,7 +50,6 @@ use base::{
 };
 use cluster::config::{Durability, TopicConfig};
 use read::Bounds;
-use refusal::{refusal, refused_batch};
 use role::Role;
 pub use seglog::AbortedTransaction;
 use seglog::dir::LogDir;
@@ -130,8 +116,8 @@ struct Inner {
     is_stopping: bool,
     waiters: Waiters,
     /// Transactions that are about to write to the partition.
-    verifications: verification::Verifications,
-    unwritten: unwritten::Unwritten,
+    verifications: append::verification::Verifications,
+    unwritten: append::unwritten::Unwritten,
     flush: flusher::FlushPhase,
     /// Bytes appended since the partition was opened, for fetches that wait for `fetch.min.bytes`.
     bytes: u64,
@@ -279,8 +265,8 @@ impl Replica {
             config,
             is_stopping: false,
             waiters: Waiters::default(),
-            verifications: verification::Verifications::default(),
-            unwritten: unwritten::Unwritten::default(),
+            verifications: append::verification::Verifications::default(),
+            unwritten: append::unwritten::Unwritten::default(),
             flush: flusher::FlushPhase::Idle,
             bytes: 0,
             committed_bytes: 0,

@@ -1,5 +1,9 @@
 //! The background work of one partition: checkpoints, compaction and retention.
 
+pub(crate) mod relocate;
+pub(crate) mod scrub;
+mod unlinked;
+
 use crate::{Inner, Replica};
 use base::{EndOffset, Now, Span, Timestamp, hit};
 use seglog::disk::DiskError;
@@ -25,7 +29,7 @@ pub(crate) enum Need {
     Checkpoint,
 }
 
-/// In which queues of [`crate::maintenance::Maintenance`] a partition is.
+/// In which queues of [`crate::data_dir::maintenance::Maintenance`] a partition is.
 #[derive(Debug, Default)]
 pub(super) struct Background {
     /// It will be inspected.

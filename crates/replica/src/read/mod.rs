@@ -1,6 +1,8 @@
 //! Reading a partition: batches, offsets of timestamps, epochs, producers.
 
-use crate::accept::codec_of;
+mod search;
+
+use crate::append::accept::codec_of;
 use crate::role::Role;
 use crate::{Inner, LogStart, Replica, Waiter};
 use base::{

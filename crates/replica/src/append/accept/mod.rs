@@ -298,7 +298,7 @@ fn recompress(
 }
 
 /// The batch without some of its records. It covers the same offsets and sequence numbers.
-pub(super) fn thin(
+pub(crate) fn thin(
     checked: &CheckedBatches<'_>,
     dropped: &[i32],
     config: &TopicConfig,
@@ -341,7 +341,7 @@ fn meta_of(header: &BatchHeader) -> BatchMeta {
     }
 }
 
-pub(super) fn too_large(bytes: u64, max: u32) -> ProduceError {
+pub(crate) fn too_large(bytes: u64, max: u32) -> ProduceError {
     ProduceError::new(
         ErrorCode::MessageTooLarge,
         format!(

@@ -17,12 +17,12 @@ impl Replica {
 }
 
 impl Inner {
-    pub(super) fn is_handing_over(&self) -> bool {
+    pub(crate) fn is_handing_over(&self) -> bool {
         self.is_stopping || self.role.leader().is_some_and(|leader| leader.state().successor.is_some())
     }
 
     /// The client retries at the next leader. It gets no duplicate, since nothing is written.
-    pub(super) fn check_no_handover(&self, acks: Acks) -> Result<(), ProduceError> {
+    pub(crate) fn check_no_handover(&self, acks: Acks) -> Result<(), ProduceError> {
         if acks == Acks::Leader && self.is_handing_over() && !planted!(A31) {
             return Err(ProduceError::new(
                 ErrorCode::NotLeaderOrFollower,
@@ -33,14 +33,14 @@ impl Inner {
     }
 
     /// This includes the records from before this leader's epoch, which its predecessor may have acknowledged.
-    pub(super) fn are_acknowledged_records_replicated(&self) -> bool {
+    pub(crate) fn are_acknowledged_records_replicated(&self) -> bool {
         self.role.leader().is_none_or(|leader| {
             leader.is_on_in_sync_followers(self.acknowledged_to.min(self.log.end()).max(leader.epoch_start()))
         })
     }
 
     /// Whether the controller waits for a confirmation that this leader can give now.
-    pub(super) fn can_confirm_handover(&self) -> bool {
+    pub(crate) fn can_confirm_handover(&self) -> bool {
         self.role.leader().is_some_and(|leader| leader.state().successor.is_some())
             && self.are_acknowledged_records_replicated()
     }

@@ -5,9 +5,9 @@
 //! longest. Meanwhile it serves no client and no follower, so no donor truncates. It only appends: the records with which it was
 //! elected always stay.
 
+use super::follow::{Fetched, FetchedError, Stored, Truncation};
+use super::lead::{Written, position_of};
 use crate::effects::{Effects, Loss};
-use crate::follow::{Fetched, FetchedError, Stored, Truncation};
-use crate::lead::{Written, position_of};
 use crate::read::{Read, ReadError, ReadRequest, read_code};
 use crate::role::{Follows, Role, Tail, TailRecovery};
 use crate::{Event, Inner, Replica};
@@ -79,13 +79,13 @@ impl Replica {
 }
 
 impl Inner {
-    pub(super) fn recovering(&self) -> Option<&Follows> {
+    pub(crate) fn recovering(&self) -> Option<&Follows> {
         let Role::Follows(follows) = &self.role else { return None };
         follows.recovery.is_some().then_some(follows)
     }
 
     /// The role of an elected replica, if it has to ask donors first.
-    pub(super) fn recovery_role(&self, own: BrokerId, state: &PartitionState, now: Instant) -> Option<Role> {
+    pub(crate) fn recovery_role(&self, own: BrokerId, state: &PartitionState, now: Instant) -> Option<Role> {
         // A restarted replica is elected alone, and never in a partition's first epoch.
         if self.tail != Tail::Unconfirmed || state.isr != [own] || state.leader_epoch.0 == 0 || planted!(A27)
         {
@@ -110,7 +110,7 @@ impl Inner {
     }
 
     /// The replica begins to lead with the log that it has.
-    pub(super) fn lead_with_tail(&mut self, epoch: LeaderEpoch) {
+    pub(crate) fn lead_with_tail(&mut self, epoch: LeaderEpoch) {
         self.tail = match self.tail {
             Tail::Unconfirmed => Tail::Confirmed,
             Tail::Recovered => Tail::Leading(epoch, self.log.end()),
@@ -122,7 +122,7 @@ impl Inner {
     }
 
     /// A follower has stored a response. Once it has caught up, it knows whether its leader had anything of what it has cut off.
-    pub(super) fn confirm_tail(&mut self, fetched: &Fetched<'_>) {
+    pub(crate) fn confirm_tail(&mut self, fetched: &Fetched<'_>) {
         // The high watermark of a leader that has crashed too begins lower.
         let has_caught_up = || {
             (self.log.end() == fetched.high_watermark && fetched.high_watermark > fetched.log_start)
@@ -140,7 +140,7 @@ impl Inner {
     }
 
     /// Reports a possible loss if a diverging follower has records beyond this leader's recovered log end offset.
-    pub(super) fn note_divergence(&mut self, follower: BrokerId, request: &ReadRequest) {
+    pub(crate) fn note_divergence(&mut self, follower: BrokerId, request: &ReadRequest) {
         if let Tail::Leading(epoch, end) = self.tail
             && request.last_epoch.is_some_and(|last| last < epoch)
             && request.from > end
@@ -167,7 +167,7 @@ impl Inner {
     }
 
     /// Stores a donor's response. A truncation may only take back what an earlier donor has sent.
-    pub(super) fn store_donated(
+    pub(crate) fn store_donated(
         &mut self,
         step: Step,
         fetched: &Fetched<'_>,
@@ -187,13 +187,13 @@ impl Inner {
     }
 
     /// Whether a fetch is from the leader that this replica follows.
-    pub(super) fn is_donor_for(&self, broker: BrokerId, epoch: LeaderEpoch) -> bool {
+    pub(crate) fn is_donor_for(&self, broker: BrokerId, epoch: LeaderEpoch) -> bool {
         matches!(&self.role, Role::Follows(Follows { leader, follower, recovery: None, .. })
             if (*leader, follower.epoch()) == (broker, epoch))
     }
 
     /// Reads for that leader. OFFSET_OUT_OF_RANGE means that this log has nothing to add.
-    pub(super) fn read_as_donor(&mut self, request: &ReadRequest) -> Result<Read, ReadError> {
+    pub(crate) fn read_as_donor(&mut self, request: &ReadRequest) -> Result<Read, ReadError> {
         let (written, end) = (Written::of(&self.log), self.log.end());
         // Nothing is written in the current epoch yet, so a batch that has it is corrupt.
         let is_ahead = (written.latest(), end) > (request.last_epoch, request.from)

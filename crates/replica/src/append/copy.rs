@@ -3,8 +3,8 @@
 //! The topic's settings say whether it is a copy. They are checked with the lock held, so that no record is copied after
 //! clients may write, and no client writes before.
 
+use super::refusal::refusal;
 use crate::background::Need;
-use crate::refusal::refusal;
 use crate::{Acks, Appended, Inner, Opening, ProduceError, Replica, TrimError, Waiter, not_leader};
 use base::{EndOffset, LastOffset, LeaderEpoch, Now, ProducerId, planted};
 use cluster::config::{Cut, Durability, Mirroring, TopicConfig};

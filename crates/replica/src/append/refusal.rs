@@ -1,7 +1,7 @@
 //! The errors that clients get for batches that are not appended.
 
+use super::accept::too_large;
 use crate::ProduceError;
-use crate::accept::too_large;
 use base::{EndOffset, planted};
 use seglog::AppendError;
 use seglog::producer::ProducerError;

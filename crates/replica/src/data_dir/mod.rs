@@ -1,5 +1,6 @@
 //! The log directories of a node, as its partitions need them: a flusher for each, and checkpoints and compactions for all.
 
+pub(crate) mod maintenance;
 mod run;
 
 pub use run::JobDone;
@@ -7,9 +8,9 @@ pub use run::JobDone;
 use crate::effects::{Effects, Level, LogLine};
 use crate::flusher::{FlushTimes, Flusher};
 use crate::jobs::Job;
-use crate::maintenance::Maintenance;
 use crate::{Appended, Copied, Replica};
 use base::{EndOffset, Instant, Now, Span, Timestamp};
+use maintenance::Maintenance;
 use seglog::PartitionName;
 use seglog::dir::LogDir;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! The follower's side of replication: from where it fetches, how it stores the response, and what it reports.
 
+use super::lead::Written;
 use crate::background::Need;
-use crate::lead::Written;
 use crate::role::Role;
 use crate::{Inner, Notice, Replica, Waiter};
 use base::{BrokerId, EndOffset, LeaderEpoch, Now, hit, planted};
@@ -87,7 +87,7 @@ pub enum Truncation {
 }
 
 impl Fetched<'_> {
-    pub(super) const fn response(&self) -> LeaderResponse {
+    pub(crate) const fn response(&self) -> LeaderResponse {
         LeaderResponse {
             request_epoch: self.requested.leader_epoch,
             diverging: self.diverging,
@@ -248,7 +248,7 @@ impl Inner {
         self.log.adopt_repairs(leaders).map_err(|error| FetchedError::Append(error.into()))
     }
 
-    pub(super) fn copy(
+    pub(crate) fn copy(
         &mut self,
         batches: Option<&CheckedBatches<'_>>,
         response: &LeaderResponse,
@@ -299,7 +299,7 @@ impl Inner {
     }
 
     /// Updates the follower after a flush. True if the leader has to be informed.
-    pub(super) fn follower_flushed(&mut self, flushed: EndOffset) -> bool {
+    pub(crate) fn follower_flushed(&mut self, flushed: EndOffset) -> bool {
         let Role::Follows(follows) = &mut self.role else { return false };
         follows.follower.flushed_to(flushed);
         follows.follower.report() != follows.reported

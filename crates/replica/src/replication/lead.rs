@@ -29,14 +29,14 @@ pub struct FollowerFetch {
 }
 
 /// The leader epochs in which records were written.
-pub(super) struct Written<'a> {
+pub(crate) struct Written<'a> {
     starts: &'a [EpochStart],
     log_start: EndOffset,
     log_end: EndOffset,
 }
 
 impl<'a> Written<'a> {
-    pub(super) fn of(log: &'a Log) -> Self {
+    pub(crate) fn of(log: &'a Log) -> Self {
         let (log_start, log_end) = (log.start(), log.end());
         let starts = log.epochs().starts();
         let written = starts.partition_point(|entry| entry.start < log_end);
@@ -84,7 +84,7 @@ impl Leads {
 
     /// Of the in-sync replicas that are near and have the record at `from`, the one with the longest log; the leader itself if
     /// it is near.
-    pub(super) fn nearest(&self, from: EndOffset, is_near: impl Fn(BrokerId) -> bool) -> Option<BrokerId> {
+    pub(crate) fn nearest(&self, from: EndOffset, is_near: impl Fn(BrokerId) -> bool) -> Option<BrokerId> {
         let state = self.leader.state();
         let own = state.leader.filter(|own| is_near(*own));
         let has = |id: &BrokerId| {
@@ -287,7 +287,7 @@ impl Replica {
     }
 }
 
-pub(super) const fn position_of(request: &ReadRequest) -> Position {
+pub(crate) const fn position_of(request: &ReadRequest) -> Position {
     Position { leader_epoch: request.epoch, offset: request.from, last_epoch: request.last_epoch }
 }
 
@@ -359,7 +359,7 @@ impl Inner {
     }
 
     /// A response for another replica, without records.
-    pub(super) fn empty_replica_read(&self, diverges: Option<(LeaderEpoch, EndOffset)>) -> Read {
+    pub(crate) fn empty_replica_read(&self, diverges: Option<(LeaderEpoch, EndOffset)>) -> Read {
         Read {
             high_watermark: self.high_watermark(),
             last_stable_offset: self.last_stable_offset(),
@@ -396,7 +396,7 @@ impl Inner {
     }
 
     /// The first offset of the first batch. A log may start within a batch, which a follower then copies as a whole.
-    pub(super) fn first_batch(&mut self) -> EndOffset {
+    pub(crate) fn first_batch(&mut self) -> EndOffset {
         let (start, end) = (self.log.start(), self.log.end());
         let first = self.log.read(start, 1, end, true).ok().flatten();
         first.map_or(start, |first| EndOffset(first.base.0).min(start))
@@ -479,7 +479,7 @@ impl Inner {
     }
 
     /// The notices for DeleteRecords requests whose records are deleted by all in-sync replicas.
-    pub(super) fn deletion_notices(&mut self) -> Vec<(Waiter, Notice)> {
+    pub(crate) fn deletion_notices(&mut self) -> Vec<(Waiter, Notice)> {
         match &self.role {
             Role::Leads(leads) if self.waiters.has_deletions() => {
                 let least = leads.least_start().min(self.log_start().offset());
