@@ -13,6 +13,7 @@ pub mod durable;
 mod epochs;
 mod gap_index;
 mod index;
+mod lease;
 mod log;
 mod names;
 mod page_cache;
@@ -33,11 +34,11 @@ pub use log::{
     Limits, Log, LogConfig, LogCopy, LogDamage, LookUp, LookedUp, MeasureJob, Measured, NonEmpty,
     OpenLogError, OpenReport, Origin, ReadError, ReadSlice, RecordCodec, RemoveJob, Repairs, ScannedTimes,
     SegmentScrub, SliceEnd, SwapJob, TimeHit, TimeQuery, TimeScan, Truncation, Unchecked, Unsettled,
-    WriteBack, batch_times, believable, is_untimed, may_delete, without_empty_in,
+    WriteBack, batch_times, believable, may_delete, without_empty_in,
 };
 pub use names::{
     CLEAN_SHUTDOWN as CLEAN_SHUTDOWN_FILE, LEADER_EPOCHS as EPOCHS_FILE, PartitionName,
     REPAIRS as REPAIRS_FILE, TIER as TIER_FILE,
 };
-pub use scan::{Damage, marker_of};
+pub use scan::{Damage, is_untimed, marker_of};
 pub use text::EpochStart;

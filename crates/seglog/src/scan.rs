@@ -319,3 +319,9 @@ pub(crate) fn is_torn(file: &dyn DiskFile, size: u64, damage: Damage) -> Result<
         crc.finish() == header.crc
     }))
 }
+
+/// True if only the batch's records have its timestamps.
+#[must_use]
+pub const fn is_untimed(header: &BatchHeader) -> bool {
+    header.max_timestamp < 0 && header.base_timestamp >= 0 && header.record_count > 0
+}

@@ -1,8 +1,10 @@
 //! One segment: a stretch of batches in one file, and its indexes.
 
+mod batches;
 mod index_files;
 mod recent;
 
+pub(crate) use batches::{read_batch, read_records};
 pub(crate) use index_files::{IndexWrite, open_index, read_index};
 
 use crate::dir::Indexed;
@@ -12,7 +14,7 @@ use crate::index::{
     Entry, IndexFile, OffsetEntry, SegmentIndex, TimeEntry, TimePoint, encode_entries, relative,
 };
 use crate::names::{FileKind, Stage, path};
-use crate::scan::{Damage, HeaderScan, LocatedBatch, ScanError};
+use crate::scan::{Damage, HeaderScan, LocatedBatch, ScanError, is_untimed};
 use base::{Timestamp, hit, planted};
 use recent::Recent;
 use std::sync::Arc;
@@ -282,7 +284,7 @@ impl Segment {
         if stamp.timestamp > self.latest.timestamp {
             self.latest = stamp;
         }
-        self.has_untimed |= crate::log::is_untimed(header);
+        self.has_untimed |= is_untimed(header);
         if position == 0 {
             self.first_timestamp = Some(header.max_timestamp);
         }

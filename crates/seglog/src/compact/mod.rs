@@ -63,7 +63,7 @@ pub struct CompactionJob {
     /// The producers whose state the log keeps.
     pub(crate) producers: Vec<i64>,
     pub(crate) now: Timestamp,
-    pub(crate) lease: crate::log::Lease,
+    pub(crate) lease: crate::lease::Lease,
 }
 
 /// New segments, complete and durable under their `.swap` names; the log takes them over.

@@ -3,7 +3,7 @@
 use crate::dir::LogDir;
 use crate::disk::{Disk, DiskError, DiskErrorKind};
 use crate::durable::remove_if_there;
-use crate::log::Lease;
+use crate::lease::Lease;
 use crate::names::{FileKind, Stage, parse_segment_file, path};
 use crate::scan::{HeaderScan, ScanError};
 use base::hit;

@@ -20,17 +20,19 @@ mod settle;
 mod tests;
 mod track;
 
+pub use crate::disk::reserve_bytes;
 pub(crate) use arrivals::StoredArrival;
 pub use foreign::find_kafka_file;
 pub(crate) use gaps::GapRule;
 pub use journal::{JournalFault, JournalPlan, JournalSizes};
-pub(crate) use journal::{Journaled, TAIL_BYTES_MAX, Tail, entry_bytes};
+pub(crate) use journal::{Journaled, TAIL_BYTES_MAX, entry_bytes};
 pub(crate) use partition::{FUTURE, marked_name, topic_in};
 pub use partition::{RemoveDirJob, parse_retained};
 pub(crate) use points::FlushPoints;
 pub use points::{FlushPoint, Indexed, PartitionKey};
-pub(crate) use reserve::{Priority, held_bytes};
-pub use reserve::{full_below, reserve_bytes};
+pub(crate) use reserve::Priority;
+pub use reserve::full_below;
+pub(crate) use round::Tail;
 pub use round::{FlushJob, FlushOutcome, Flushed};
 pub use track::{FlushKind, FlushNeed, FlushThreads, Track};
 

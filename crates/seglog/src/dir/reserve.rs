@@ -2,15 +2,10 @@
 //! topics.
 
 use super::LogDir;
-use crate::disk::{Disk, DiskError, DiskErrorKind, Operation};
+use crate::disk::{Disk, DiskError, DiskErrorKind, Operation, held_bytes, reserve_bytes};
 use crate::names::PartitionName;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-/// The reserve is this part of the file system, up to a maximum.
-const SHARE: u64 = 20;
-const BYTES_MAX: u64 = 256 << 20;
-/// Beside the reserve, a file holds a quarter of its size, up to this.
-const HELD_BYTES_MAX: u64 = 8 << 20;
 /// What a write may take beyond its own bytes.
 const BLOCK_BYTES: u64 = 4 << 10;
 
@@ -35,21 +30,10 @@ pub(super) struct Reserve {
     is_over_quota: AtomicBool,
 }
 
-/// The bytes that records leave free on a file system of this size.
-#[must_use]
-pub fn reserve_bytes(total: u64) -> u64 {
-    (total / SHARE).min(BYTES_MAX)
-}
-
 /// With less free space than this, a batch of the default maximum size may be refused.
 #[must_use]
 pub fn full_below(total: u64) -> u64 {
     reserve_bytes(total) + (1 << 20)
-}
-
-/// The bytes that a file holds against other programs on a file system of this size.
-pub(crate) fn held_bytes(total: u64) -> u64 {
-    (reserve_bytes(total) / 4).min(HELD_BYTES_MAX)
 }
 
 /// Sets space aside against other programs, if the reserve stays free.

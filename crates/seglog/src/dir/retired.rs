@@ -3,7 +3,7 @@
 use super::LogDir;
 use crate::disk::DiskError;
 use crate::durable::remove_if_there;
-use crate::log::Lease;
+use crate::lease::Lease;
 use base::{Instant, Span};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

@@ -3,10 +3,10 @@
 use super::partition::in_partition;
 use super::points::{FlushPoint, PartitionKey};
 use super::track::{Flush, Track};
-use super::{LogDir, Tail, uses_sync_fs};
+use super::{LogDir, uses_sync_fs};
 use crate::disk::{DiskError, DiskFile};
 use crate::durable::Replacement;
-use crate::log::Lease;
+use crate::lease::Lease;
 use crate::segment::IndexWrite;
 use base::{EndOffset, hit, planted};
 use std::collections::BTreeMap;
@@ -17,6 +17,14 @@ use std::sync::atomic::Ordering;
 const FLUSHES_PER_EPOCH: usize = 3;
 /// On a slow device, a flush counts as so many.
 const SLOW_WEIGHT: usize = 3;
+
+/// The bytes at the end of a segment, if they are all that a log has to flush.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Tail {
+    pub(crate) base: i64,
+    pub(crate) position: u64,
+    pub(crate) length: u32,
+}
 
 /// The files of one log to flush; created by the log under its lock, and run without it.
 #[derive(Debug)]

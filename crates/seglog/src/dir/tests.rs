@@ -1,6 +1,6 @@
 use super::*;
 use crate::disk::{Fault, MemDisk, OpenMode, Operation};
-use crate::log::Lease;
+use crate::lease::Lease;
 use base::plant::{Bug, arm};
 use base::{PartitionIndex, Rng, TopicId, Uuid};
 use std::io::IoSlice;

@@ -6,7 +6,7 @@
 //! A program that keeps writing takes a little at each step, and a start rewrites a file of each partition. So those files
 //! leave half of it to the metadata, without which no topic can be deleted.
 
-use crate::dir::held_bytes;
+use super::space::held_bytes;
 use crate::names::METADATA_TOPIC;
 use rustix::fs::{self, AtFlags, FallocateFlags, Mode, OFlags};
 use rustix::io::{Errno, retry_on_intr};

@@ -12,6 +12,7 @@ mod mem;
 mod path;
 mod real;
 mod residency;
+mod space;
 mod syncfs;
 
 #[cfg(test)]
@@ -22,6 +23,8 @@ pub use error::{Consequence, DiskError, DiskErrorKind, Operation, Resource};
 pub use handles::HandleCache;
 pub use mem::{Fault, MemDisk};
 pub use real::RealDisk;
+pub(crate) use space::held_bytes;
+pub use space::reserve_bytes;
 
 use base::Timestamp;
 use std::io::IoSlice;

@@ -285,7 +285,7 @@ fn the_files_of_partitions_leave_half_of_the_ballast_to_the_metadata() {
     let dir = tempfile::tempdir().unwrap();
     let root = std::fs::File::open(dir.path()).unwrap().into();
     let stats = rustix::fs::fstatvfs(&root).unwrap();
-    let whole = crate::dir::held_bytes(stats.f_blocks * stats.f_frsize);
+    let whole = super::held_bytes(stats.f_blocks * stats.f_frsize);
     for (path, left) in [
         ("t-0/leader-epoch-checkpoint.tmp", whole / 2),
         ("__cluster_metadata-0/1.log", 0),

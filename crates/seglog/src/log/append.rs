@@ -1,6 +1,6 @@
 //! Appending: the only place where offsets are given out.
 
-use super::open::remove_segment;
+use super::retention::remove_segment;
 use super::{AppendError, Log};
 use crate::dir::Priority;
 use crate::disk::DiskError;

@@ -1,11 +1,12 @@
 //! Checkpoints, which save the next start a scan: producer snapshots, written here, and the active segment's index,
 //! which is written with the next flush so that the flush point records how far it is complete.
 
-use super::{Lease, Log};
+use super::Log;
 use crate::aborted::AbortedFile;
 use crate::dir::LogDir;
 use crate::disk::{Disk, DiskError, DiskFile};
 use crate::durable::{remove_if_there, write_small};
+use crate::lease::Lease;
 use crate::names::{FileKind, Stage, path};
 use crate::producer::{self, ProducerStates};
 use base::{EndOffset, Instant, Now};

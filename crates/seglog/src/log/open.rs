@@ -412,14 +412,6 @@ pub(super) fn list_snapshots(disk: &dyn Disk, dir: &str) -> Result<BTreeSet<i64>
     Ok(snapshots.collect())
 }
 
-/// Removes all files of a segment, the log first: the others are meaningless without it.
-pub(super) fn remove_segment(disk: &dyn Disk, dir: &str, base: i64) -> Result<(), crate::disk::DiskError> {
-    for kind in FileKind::OF_SEGMENT {
-        remove_if_there(disk, &path(dir, base, kind, Stage::Live))?;
-    }
-    Ok(())
-}
-
 pub(super) fn read_error(error: ReadError) -> OpenLogError {
     match error {
         ReadError::Disk(error) => OpenLogError::Disk(error),

@@ -3,12 +3,13 @@
 //! One predicate decides for all tiers (rule F7). The log's new start offset is durable before a file is removed (B15).
 
 use super::checkpoint::Snapshot;
-use super::lease::Lease;
-use super::open::remove_segment;
 use super::{AppendError, Log, ReadError};
 use crate::aborted::AbortedFile;
 use crate::dir::{LogDir, PartitionKey};
+use crate::disk::Disk;
 use crate::disk::{DiskError, DiskErrorKind};
+use crate::durable::remove_if_there;
+use crate::lease::Lease;
 use crate::names::{FileKind, Stage, path};
 use crate::scan::ScanError;
 use base::{EndOffset, Now, Span, Timestamp, hit, planted};
@@ -357,4 +358,12 @@ impl RemoveJob {
 /// Removes the files of segments at once.
 pub(super) fn remove_segments(dir: &LogDir, path: &str, bases: &[i64]) -> Result<(), DiskError> {
     bases.iter().rev().try_for_each(|base| remove_segment(&**dir.disk(), path, *base))
+}
+
+/// Removes all files of a segment, the log first: the others are meaningless without it.
+pub(super) fn remove_segment(disk: &dyn Disk, dir: &str, base: i64) -> Result<(), DiskError> {
+    for kind in FileKind::OF_SEGMENT {
+        remove_if_there(disk, &path(dir, base, kind, Stage::Live))?;
+    }
+    Ok(())
 }

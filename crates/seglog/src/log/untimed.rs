@@ -13,6 +13,7 @@ use super::retention::{FUTURE_MAX, believable};
 use super::search::newest_record;
 use super::{Log, MeasureJob, ReadError, RecordCodec};
 use crate::index::TimePoint;
+use crate::scan::is_untimed;
 use crate::scan::{HeaderScan, ScanError};
 use crate::segment::Segment;
 use base::{EndOffset, Timestamp};
@@ -76,12 +77,6 @@ pub(super) struct UntimedIndex {
     /// The position at which the last stretch ends.
     stretch_end: u64,
     scanned_bytes: u64,
-}
-
-/// True if only the batch's records have its timestamps.
-#[must_use]
-pub const fn is_untimed(header: &BatchHeader) -> bool {
-    header.max_timestamp < 0 && header.base_timestamp >= 0 && header.record_count > 0
 }
 
 impl Log {

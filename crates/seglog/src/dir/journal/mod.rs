@@ -19,6 +19,7 @@ pub(crate) use format::entry_bytes;
 pub(crate) use replay::Journaled;
 pub use saved::JournalFault;
 
+use super::round::Tail;
 use super::{FlushJob, LogDir, PartitionKey, SYNC_FS_FILES, Track};
 use crate::disk::{Disk, DiskError, DiskErrorKind, DiskFile, OpenMode};
 use crate::durable::{remove_if_there, sync_parent};
@@ -67,14 +68,6 @@ pub struct JournalPlan {
     pub sizes: JournalSizes,
     /// The first stamp. Clients must not know it, or a stale record could pass for a block.
     pub stamp: u64,
-}
-
-/// The bytes at the end of a segment, if they are all that a log has to flush.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Tail {
-    pub(crate) base: i64,
-    pub(crate) position: u64,
-    pub(crate) length: u32,
 }
 
 /// The state of a journal. Its lock is held during a round and a drain, and is taken before that of the flush points.

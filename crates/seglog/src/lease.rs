@@ -31,17 +31,17 @@ impl Lease {
 
     /// One that does not wait for its turn. A flush writes only files that no other work does: the leader epochs, and the
     /// indexes of segments that cannot be compacted yet.
-    pub(super) fn for_flush(self) -> Self {
+    pub(crate) fn for_flush(self) -> Self {
         Self { is_for_flush: true, ..self }
     }
 
     /// Waits for the writes that are running, and ends all copies of the lease.
-    pub(super) fn renew(&mut self) {
+    pub(crate) fn renew(&mut self) {
         self.set_generation(self.generation.saturating_add(1));
     }
 
     /// The same for good, because the partition is deleted.
-    pub(super) fn end(&mut self) {
+    pub(crate) fn end(&mut self) {
         self.set_generation(GONE);
     }
 
