@@ -1,4 +1,4 @@
-//! How far the transaction indexes of a log have been compared with its markers. `log::audit` compares them.
+//! How far the transaction indexes of a log have been compared with its markers. `log::integrity::audit` compares them.
 
 use base::{EndOffset, planted};
 use std::collections::BTreeMap;

@@ -6,37 +6,22 @@
 
 mod append;
 mod arrivals;
-mod audit;
 mod checkpoint;
-mod claim;
 mod closed;
 mod compaction;
 mod config;
-mod empty;
-mod epochs;
 mod error;
 mod flush;
-mod gaps;
-mod inventory;
-mod look_up;
+mod integrity;
 mod open;
-mod quarantine;
 mod read;
-mod recover;
 mod relocate;
-mod repairs;
 mod retention;
-mod scrub;
-mod search;
 #[cfg(test)]
 mod tests;
 mod tier;
 mod transactions;
 mod truncate;
-mod unchecked;
-mod unlinked;
-mod unsettled;
-mod untimed;
 
 pub use crate::record_codec::RecordCodec;
 pub use append::{Appended, Origin};
@@ -45,27 +30,26 @@ pub use closed::{MeasureJob, Measured};
 pub use compaction::SwapJob;
 pub(crate) use config::INDEX_INTERVAL_DEFAULT;
 pub use config::LogConfig;
-pub use empty::{NonEmpty, without_empty_in};
 pub use error::{AppendError, LogDamage, OpenLogError, ReadError};
-pub use inventory::Inventory;
-pub use look_up::{LookUp, LookedUp};
+pub use integrity::inventory::Inventory;
+pub use integrity::quarantine::Flaw;
+pub use integrity::repairs::Repairs;
+pub use integrity::scrub::SegmentScrub;
+pub use integrity::unlinked::WriteBack;
+pub use open::unsettled::Unsettled;
 pub use open::{OpenReport, Truncation};
-pub use quarantine::Flaw;
+pub use read::empty::{NonEmpty, without_empty_in};
+pub use read::look_up::{LookUp, LookedUp};
+pub use read::search::{TimeHit, batch_times};
+pub use read::untimed::{ScannedTimes, TimeQuery, TimeScan};
 pub use read::{ReadSlice, SliceEnd, Unchecked};
 pub use relocate::{CopyBound, LogCopy};
-pub use repairs::Repairs;
 pub use retention::{Candidate, DeleteJob, Limits, RemoveJob, believable, may_delete};
-pub use scrub::SegmentScrub;
-pub use search::{TimeHit, batch_times};
-pub use unlinked::WriteBack;
-pub use unsettled::Unsettled;
-pub use untimed::{ScannedTimes, TimeQuery, TimeScan};
 
 use crate::aborted::AbortedIndex;
 use crate::audit::Audit;
 use crate::dir::{GapRule, Indexed, LogDir, PartitionKey};
 use crate::epochs::EpochCache;
-use crate::lease::Lease;
 use crate::names::PartitionName;
 use crate::producer::ProducerStates;
 use crate::scan::{LocatedBatch, ScanError};
@@ -111,7 +95,7 @@ pub struct Log {
     flush: FlushState,
     checkpoint: CheckpointState,
     compact: CompactState,
-    untimed: untimed::UntimedIndexes,
+    untimed: read::untimed::UntimedIndexes,
     arrivals: arrivals::Arrivals,
     flaws: Vec<Flaw>,
     /// The tier that has the records before the start.
@@ -121,7 +105,7 @@ pub struct Log {
     /// The end of the last segment that an inventory has found missing or truncated.
     incomplete_to: EndOffset,
     repairs: Repairs,
-    unlinked: Option<unlinked::Unlinked>,
+    unlinked: Option<integrity::unlinked::Unlinked>,
     /// A truncation has failed, and may have removed the files of segments that are still here.
     is_half_cut: bool,
     /// What recovery has cut off when the log was opened.

@@ -4,14 +4,14 @@
 //! A segment whose index was removed looks like one without aborts. So the batch headers from before the start of the process are
 //! read ahead of such readers, up to the marker of each transaction that they are about to get.
 
-use super::{Log, LogDamage, ReadError, ReadSlice, SliceEnd};
 use crate::audit::Scan;
+use crate::log::{Log, LogDamage, ReadError, ReadSlice, SliceEnd};
 use crate::scan::{HeaderScan, read_marker, until_damage};
 use base::EndOffset;
 use wire::record::EndTxn;
 
 /// The limits of one step, which holds the log's lock.
-pub(super) const STEP_BYTES: u64 = 4 << 20;
+pub(in crate::log) const STEP_BYTES: u64 = 4 << 20;
 const STEP_BATCHES: usize = 4096;
 
 impl Log {

@@ -4,8 +4,8 @@
 //! The bytes pass through a window that stays in the CPU's cache, and are then sent from the file. So a response needs no
 //! memory for its records, and a cold read pays only for the CRC: the check is also its prefetch.
 
-use super::ReadError;
-use super::read::{ReadSlice, Unchecked};
+use super::{ReadSlice, Unchecked};
+use crate::log::ReadError;
 use crate::scan::{Damage, HeaderScan, LocatedBatch, ScanError};
 use base::planted;
 use wire::record::{BatchError, BatchHeader};

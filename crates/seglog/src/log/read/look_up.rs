@@ -1,11 +1,12 @@
 //! Finding an offset without the lock: what has to be read from the device for that is brought into memory first, so that
 //! [`Log::read`] and [`Log::aborted_transactions`] do not wait.
 
-use super::{Log, audit};
 use crate::aborted::{AbortedTransaction, decode, is_last_needed};
 use crate::dir::LogDir;
 use crate::durable::read_small;
 use crate::gap_index::GapIndex;
+use crate::log::Log;
+use crate::log::integrity::audit;
 use crate::names::{FileKind, Stage, path};
 use crate::segment::Segment;
 use base::EndOffset;
@@ -63,8 +64,7 @@ impl LookUp {
             if let Ok(Some(first)) = segment.find(self.target) {
                 read_headers(segment, first.position, self.header_bytes);
                 if first.base_offset > self.target || first.follows_gap {
-                    let _repeated_by_the_read =
-                        super::read::overlap(&*segment.file, first.position, self.until);
+                    let _repeated_by_the_read = super::overlap(&*segment.file, first.position, self.until);
                 }
             }
         };

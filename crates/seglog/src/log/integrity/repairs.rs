@@ -1,9 +1,9 @@
 //! The gaps that offline repairs have filled. They keep the leader epochs around them, so replicas compare this record to notice
 //! that one of them still has the lost records (rule A26).
 
-use super::Log;
 use crate::disk::{Disk, DiskError};
 use crate::durable::{read_small, write_small};
+use crate::log::Log;
 use crate::names::REPAIRS;
 use base::EndOffset;
 use std::ops::Range;

@@ -1,5 +1,11 @@
 //! Reading: ranges of files, never bytes.
 
+pub(crate) mod empty;
+pub(crate) mod look_up;
+pub(crate) mod search;
+mod unchecked;
+pub(crate) mod untimed;
+
 use super::{Log, LogDamage, ReadError};
 use crate::disk::DiskFile;
 use crate::scan::{Damage, ScanError};

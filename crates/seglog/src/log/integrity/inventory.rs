@@ -3,10 +3,10 @@
 //! The search runs without the log's lock, and writes nothing. It only yields suspects, because retention, compaction and truncation
 //! continue meanwhile.
 
-use super::Log;
 use crate::dir::{GapRule, LogDir};
 use crate::disk::{DiskErrorKind, DiskFile, OpenMode};
 use crate::index::{OffsetEntry, SegmentIndex};
+use crate::log::Log;
 use crate::names::{FileKind, Stage, path};
 use crate::scan::ScanError;
 use crate::segment::{Index, Segment, open_index};

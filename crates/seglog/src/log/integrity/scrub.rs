@@ -1,11 +1,11 @@
 //! Scrubbing: checks the batches of a segment as they are on the device, in steps and without the log's lock.
 
-use super::Log;
 use super::quarantine::{Flaw, fingerprint};
 use crate::dir::GapRule;
 use crate::disk::{DiskError, DiskFile, OpenMode};
 use crate::epochs::EpochCache;
 use crate::gap_index::{GapCheck, GapIndex};
+use crate::log::Log;
 use crate::names::{FileKind, Stage, path};
 use crate::scan::{ChecksumScan, Damage, HeaderScan, LocatedBatch, Order, ScanError};
 use base::EndOffset;
@@ -95,7 +95,7 @@ impl Log {
 
     /// Checks the bytes of a flaw again. It can begin with an intact batch after a gap, which a repair leaves as it is. Waits for
     /// the device.
-    pub(super) fn is_intact_again(&self, flaw: &Flaw) -> bool {
+    pub(in crate::log) fn is_intact_again(&self, flaw: &Flaw) -> bool {
         let scrub = self.scrub_from(EndOffset(flaw.offsets.start)).ok().flatten();
         scrub.filter(|it| it.base == flaw.segment && flaw.bytes.start <= it.size).is_some_and(|mut scrub| {
             scrub.next = (flaw.bytes.start, flaw.offsets.start);

@@ -6,13 +6,7 @@
 //! checked as well; all others are checked by their readers. Damage below the flush point is an error and is never cut
 //! off (rule B9).
 
-use super::checkpoint::CheckpointState;
-use super::closed::Closed;
-use super::compaction::CompactState;
-use super::flush::FlushState;
-use super::open::{Listing, OpenReport, Truncation};
-use super::retention::remove_segment;
-use super::{Log, LogConfig, LogDamage, OpenLogError};
+use super::{Listing, OpenReport, Truncation};
 use crate::aborted::AbortedIndex;
 use crate::audit::Audit;
 use crate::dir::{FlushPoint, Indexed, LogDir, PartitionKey};
@@ -20,6 +14,12 @@ use crate::disk::{Disk, DiskFile, OpenMode};
 use crate::epochs::EpochCache;
 use crate::gap_index::{GapCheck, GapIndex};
 use crate::index::{Entry, SegmentIndex, relative};
+use crate::log::checkpoint::CheckpointState;
+use crate::log::closed::Closed;
+use crate::log::compaction::CompactState;
+use crate::log::flush::FlushState;
+use crate::log::retention::remove_segment;
+use crate::log::{Log, LogConfig, LogDamage, OpenLogError};
 use crate::names::{FileKind, PartitionName, Stage, path};
 use crate::page_cache::redirty;
 use crate::producer::ProducerStates;
@@ -33,7 +33,7 @@ use std::sync::Arc;
 use wire::record::BatchError;
 
 /// A log on its way.
-pub(super) struct Recovery<'d> {
+pub(in crate::log) struct Recovery<'d> {
     dir: &'d LogDir,
     path: &'d str,
     config: &'d LogConfig,
@@ -46,25 +46,25 @@ pub(super) struct Recovery<'d> {
     gap_before: Option<i64>,
     /// The base offset of the segment after the one that is being recovered.
     next_base: Option<i64>,
-    pub(super) epochs: Vec<(LeaderEpoch, i64)>,
+    pub(in crate::log) epochs: Vec<(LeaderEpoch, i64)>,
     /// Neither the flush point nor the batches after it show a transaction.
     no_transactions: bool,
     /// Something was kept or cut past the flush point.
     touched: bool,
-    pub(super) report: OpenReport,
+    pub(in crate::log) report: OpenReport,
 }
 
 /// The directory and identity of a recovered log.
-pub(super) struct LogLocation {
-    pub(super) dir: Arc<LogDir>,
-    pub(super) name: PartitionName,
-    pub(super) key: PartitionKey,
-    pub(super) start: EndOffset,
-    pub(super) now: Now,
+pub(in crate::log) struct LogLocation {
+    pub(in crate::log) dir: Arc<LogDir>,
+    pub(in crate::log) name: PartitionName,
+    pub(in crate::log) key: PartitionKey,
+    pub(in crate::log) start: EndOffset,
+    pub(in crate::log) now: Now,
 }
 
 impl<'d> Recovery<'d> {
-    pub(super) fn new(
+    pub(in crate::log) fn new(
         dir: &'d LogDir,
         path: &'d str,
         config: &'d LogConfig,
@@ -87,7 +87,7 @@ impl<'d> Recovery<'d> {
         }
     }
 
-    pub(super) fn run(mut self, listing: &Listing) -> Result<Self, OpenLogError> {
+    pub(in crate::log) fn run(mut self, listing: &Listing) -> Result<Self, OpenLogError> {
         let mut known = self.point.unwrap_or_default();
         if known.end <= known.start {
             // No record is marked as durable; an interrupted restart of the log at another offset looks like this.
@@ -400,12 +400,12 @@ impl<'d> Recovery<'d> {
     }
 
     /// The files of the tail, if it may not be on the device as it is here.
-    pub(super) fn in_doubt(&self) -> Vec<Arc<dyn DiskFile>> {
+    pub(in crate::log) fn in_doubt(&self) -> Vec<Arc<dyn DiskFile>> {
         let tail = self.tail.iter().filter(|_| self.touched);
         tail.map(|segment| Arc::clone(&segment.file)).collect()
     }
 
-    pub(super) fn into_log(mut self, location: LogLocation) -> Result<Log, OpenLogError> {
+    pub(in crate::log) fn into_log(mut self, location: LogLocation) -> Result<Log, OpenLogError> {
         let LogLocation { dir, name, key, start, now } = location;
         let Some(mut active) = self.tail.pop() else {
             return Err(OpenLogError::Damaged(LogDamage::Short { end: start, flushed: start }));
@@ -445,13 +445,13 @@ impl<'d> Recovery<'d> {
             flushed: end,
             indexed: Indexed::default(),
             compact: CompactState::new(cleaned.min(end).0),
-            untimed: super::untimed::UntimedIndexes::default(),
-            arrivals: super::arrivals::Arrivals::default(),
+            untimed: crate::log::read::untimed::UntimedIndexes::default(),
+            arrivals: crate::log::arrivals::Arrivals::default(),
             flaws: Vec::new(),
             tier: None,
             are_ends_checked: false,
             incomplete_to: EndOffset::ZERO,
-            repairs: super::Repairs::default(),
+            repairs: crate::log::Repairs::default(),
             unlinked: None,
             is_half_cut: false,
             cut_tail: self.report.truncation,

@@ -4,10 +4,10 @@
 //! created at once, and becomes durable with the log's first flush. If a directory has no readable id and no recorded
 //! flush, its batches have no known topic: they are set aside for the operator, not deleted (rule B11).
 
-use super::OpenLogError;
 use crate::dir::LogDir;
 use crate::disk::{Disk, DiskError, DiskFile, OpenMode};
 use crate::durable::read_small;
+use crate::log::OpenLogError;
 use crate::names::{FileKind, PARTITION_METADATA, Stage, parse_segment_file};
 use crate::page_cache::write_again;
 use crate::text;
@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 /// Compares the directory's topic with the expected one. If the directory has no topic id, it is written, and the
 /// batches are kept only if a log of that topic was flushed here. The returned file has to be flushed.
-pub(super) fn claim(
+pub(in crate::log) fn claim(
     logs: &LogDir,
     dir: &str,
     topic: TopicId,

@@ -4,8 +4,8 @@
 //! A batch also counts as empty if compaction has removed all its records from the fetch offset on. So does the
 //! marker of a promotion, which some of these consumers would deliver as a record.
 
-use super::{Log, ReadError, ReadSlice, RecordCodec, SliceEnd};
 use crate::compact::read_sound;
+use crate::log::{Log, ReadError, ReadSlice, RecordCodec, SliceEnd};
 use crate::scan::{HeaderScan, LocatedBatch, ScanError};
 use crate::segment::Segment;
 use base::{EndOffset, LastOffset};

@@ -1,8 +1,8 @@
 //! A log that was recovered and must not be seen yet.
 
-use super::{Log, OpenLogError, OpenReport};
 use crate::dir::LogDir;
 use crate::disk::{DiskError, DiskFile};
+use crate::log::{Log, OpenLogError, OpenReport};
 use base::planted;
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ pub struct Unsettled {
 }
 
 impl Unsettled {
-    pub(super) const fn new(log: Log, in_doubt: Vec<Arc<dyn DiskFile>>, report: OpenReport) -> Self {
+    pub(in crate::log) const fn new(log: Log, in_doubt: Vec<Arc<dyn DiskFile>>, report: OpenReport) -> Self {
         Self { log, in_doubt, report }
     }
 

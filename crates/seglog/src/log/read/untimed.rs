@@ -8,17 +8,16 @@
 //! its newest indexed batch on, and completely only once an untimed batch was seen in it. That can miss an untimed batch
 //! only if its timestamps are out of order with the batches that follow it.
 
-use super::closed::{Closed, SegmentSummary};
-use super::retention::{FUTURE_MAX, believable};
 use super::search::newest_record;
-use super::{Log, MeasureJob, ReadError, RecordCodec};
 use crate::index::TimePoint;
+use crate::log::closed::{Closed, SegmentSummary};
+use crate::log::retention::{FUTURE_MAX, believable};
+use crate::log::{Log, MeasureJob, ReadError, RecordCodec};
 use crate::scan::is_untimed;
 use crate::scan::{HeaderScan, ScanError};
 use crate::segment::Segment;
 use base::{EndOffset, Timestamp};
 use std::collections::BTreeMap;
-use wire::record::BatchHeader;
 
 /// Segments up to this size are always read completely.
 const SMALL_SEGMENT_BYTES: u64 = 2 << 20;
@@ -64,14 +63,14 @@ type Version = (u64, EndOffset);
 
 /// The results of all scans, by the base offset of the segment.
 #[derive(Debug, Default)]
-pub(super) struct UntimedIndexes {
+pub(in crate::log) struct UntimedIndexes {
     segments: BTreeMap<i64, UntimedIndex>,
     version: Option<Version>,
 }
 
 /// A sparse time index of one segment's untimed batches.
 #[derive(Clone, Debug, Default)]
-pub(super) struct UntimedIndex {
+pub(in crate::log) struct UntimedIndex {
     /// The first offset of a stretch of batches and its newest timestamp; both increase.
     entries: Vec<TimePoint>,
     /// The position at which the last stretch ends.
@@ -128,7 +127,11 @@ impl Log {
     }
 
     /// The newest timestamp of a segment. Scans what was not scanned in advance.
-    pub(super) fn scan_newest(&mut self, base: i64, codec: &dyn RecordCodec) -> Result<i64, ReadError> {
+    pub(in crate::log) fn scan_newest(
+        &mut self,
+        base: i64,
+        codec: &dyn RecordCodec,
+    ) -> Result<i64, ReadError> {
         let failed = |error| ReadError::scan(base, error);
         let summary = self.summary(base).map_err(failed)?;
         if !self.is_scanned(base, &summary) {
@@ -139,20 +142,25 @@ impl Log {
     }
 
     /// An offset before which no untimed batch of a segment reaches `target`; `None` if none does at all.
-    pub(super) fn untimed_offset(&self, base: i64, target: i64) -> Option<i64> {
+    pub(in crate::log) fn untimed_offset(&self, base: i64, target: i64) -> Option<i64> {
         let entries = &self.untimed_index(base)?.entries;
         entries.get(entries.partition_point(|entry| entry.timestamp < target)).map(|entry| entry.offset)
     }
 
     /// When a segment's youngest record was written. Untimed batches never make it older than its headers and its file do.
-    pub(super) fn youngest(&self, base: i64, summary: &SegmentSummary) -> Timestamp {
+    pub(in crate::log) fn youngest(&self, base: i64, summary: &SegmentSummary) -> Timestamp {
         let by_headers = believable(summary.latest.timestamp, summary.modified);
         by_headers.max(believable(self.newest_timestamp(base, summary), summary.modified))
     }
 
     /// The same, but a timestamp that is no longer in the future counts: the file's time is too early if the
     /// node's clock was behind when it wrote the segment.
-    pub(super) fn youngest_as_of(&self, now: Timestamp, base: i64, summary: &SegmentSummary) -> Timestamp {
+    pub(in crate::log) fn youngest_as_of(
+        &self,
+        now: Timestamp,
+        base: i64,
+        summary: &SegmentSummary,
+    ) -> Timestamp {
         let (newest, youngest) =
             (Timestamp(self.newest_timestamp(base, summary)), self.youngest(base, summary));
         if newest <= now.plus(FUTURE_MAX) { newest.max(youngest) } else { youngest }

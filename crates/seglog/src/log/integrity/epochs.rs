@@ -1,7 +1,7 @@
 //! Compares the leader epoch cache with the batch headers. No checksum covers either, so each is the witness of the other.
 
-use super::{Log, ReadError};
 use crate::epochs::{EpochEnd, Neighbours};
+use crate::log::{Log, ReadError};
 use base::{EndOffset, LeaderEpoch, hit};
 use wire::record::BatchHeader;
 
@@ -33,7 +33,7 @@ impl Log {
         Ok(self.epochs.end_of(epoch, self.end))
     }
 
-    pub(super) fn rebuild_epochs(&mut self) -> Result<(), ReadError> {
+    pub(in crate::log) fn rebuild_epochs(&mut self) -> Result<(), ReadError> {
         let mut rebuilt = self.epochs.clone();
         rebuilt.clear();
         self.for_each_batch(i64::MIN..i64::MAX, |log, _, located| {
@@ -71,12 +71,12 @@ impl Log {
     }
 
     /// The epoch of the first batch that ends at or after `offset`.
-    pub(super) fn epoch_at(&mut self, offset: i64) -> Result<Option<LeaderEpoch>, ReadError> {
+    pub(in crate::log) fn epoch_at(&mut self, offset: i64) -> Result<Option<LeaderEpoch>, ReadError> {
         Ok(self.stored_header(offset)?.map(|header| self.right_epoch(&header)))
     }
 
     /// Whether a batch of the log has a corrupt leader epoch. Reads its neighbours if the cache has another one.
-    pub(super) fn has_corrupt_epoch(&mut self, header: &BatchHeader) -> bool {
+    pub(in crate::log) fn has_corrupt_epoch(&mut self, header: &BatchHeader) -> bool {
         self.right_epoch(header).0 != header.partition_leader_epoch
     }
 
@@ -95,7 +95,7 @@ impl Log {
         self.epochs.corrected(header, Neighbours { before, after }).unwrap_or(own)
     }
 
-    pub(super) fn stored_header(&mut self, offset: i64) -> Result<Option<BatchHeader>, ReadError> {
+    pub(in crate::log) fn stored_header(&mut self, offset: i64) -> Result<Option<BatchHeader>, ReadError> {
         let base = self.floor_base(offset);
         let located = self.ask(base, |segment| segment.find_located(offset));
         Ok(located.map_err(|error| ReadError::scan(base, error))?.map(|located| located.header))

@@ -1,9 +1,9 @@
 //! The gap indexes of an open log: reads compare them, and the active segment's grows with the gaps that it copies.
 
-use super::closed::Closed;
-use super::{Log, ReadError};
 use crate::disk::DiskError;
 use crate::gap_index::{GapCheck, GapIndex, Gaps, Shifted};
+use crate::log::closed::Closed;
+use crate::log::{Log, ReadError};
 use crate::scan::{LocatedBatch, ScanError};
 use base::EndOffset;
 use std::ops::Range;
@@ -20,7 +20,7 @@ impl Log {
 
     /// The position of the first batch among the bytes of a read that contradicts the segment's gap index (B46). Fails if the
     /// read begins with such a batch, or has skipped one.
-    pub(super) fn first_shifted(
+    pub(in crate::log) fn first_shifted(
         &self,
         base: i64,
         from: EndOffset,
@@ -43,7 +43,7 @@ impl Log {
     }
 
     /// Precedes the write of these batches, so that recovery finds an entry for each real gap.
-    pub(super) fn index_gaps(&mut self, headers: &[BatchHeader]) -> Result<(), DiskError> {
+    pub(in crate::log) fn index_gaps(&mut self, headers: &[BatchHeader]) -> Result<(), DiskError> {
         let ends = std::iter::once(self.end).chain(headers.iter().map(BatchHeader::end_offset));
         if headers.iter().zip(ends).all(|(header, end)| header.base_offset <= end.0) {
             return Ok(());
@@ -61,7 +61,7 @@ impl Log {
     }
 
     /// The active segment is about to be closed.
-    pub(super) fn close_gap_index(&mut self) -> Result<(), DiskError> {
+    pub(in crate::log) fn close_gap_index(&mut self) -> Result<(), DiskError> {
         if self.active.gap_index.is_none() {
             return Ok(());
         }

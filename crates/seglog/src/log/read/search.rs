@@ -1,6 +1,6 @@
 //! Finding offsets by timestamp.
 
-use super::{Log, ReadError};
+use crate::log::{Log, ReadError};
 use crate::record_codec::{RecordCodec, plain_records};
 use crate::scan::is_untimed;
 use crate::scan::{HeaderScan, LocatedBatch, ScanError};
@@ -140,7 +140,7 @@ fn newest_from(segment: &Segment, start: i64, codec: &dyn RecordCodec) -> Result
 }
 
 /// The newest timestamp of a batch's records from `start` on; −1 if there is none.
-pub(super) fn newest_record(
+pub(in crate::log) fn newest_record(
     segment: &Segment,
     located: &LocatedBatch,
     start: i64,

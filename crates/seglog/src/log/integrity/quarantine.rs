@@ -3,9 +3,9 @@
 //! A position alone may come to mean another batch, after a truncation, a compaction or a repair. So an entry also has a
 //! fingerprint of the header there, and counts only while that matches.
 
-use super::{Log, ReadError, ReadSlice, SliceEnd};
 use crate::disk::{DiskError, DiskFile, OpenMode};
 use crate::durable::{read_small, remove_if_there, seal, unseal, write_small};
+use crate::log::{Log, ReadError, ReadSlice, SliceEnd};
 use crate::names::{FileKind, QUARANTINE, Stage, path};
 use crate::scan::{ChecksumScan, Order};
 use base::EndOffset;
@@ -21,11 +21,11 @@ const FIELDS: usize = 7;
 pub struct Flaw {
     /// The offsets that cannot be read.
     pub offsets: Range<i64>,
-    pub(super) segment: i64,
-    pub(super) bytes: Range<u64>,
-    pub(super) fingerprint: u32,
+    pub(in crate::log) segment: i64,
+    pub(in crate::log) bytes: Range<u64>,
+    pub(in crate::log) fingerprint: u32,
     /// The header is valid, so a healthy copy of the batch has the same fingerprint.
-    pub(super) is_in_records: bool,
+    pub(in crate::log) is_in_records: bool,
 }
 
 impl Flaw {
@@ -54,7 +54,7 @@ impl Flaw {
 }
 
 /// The checksum of the header at a position.
-pub(super) fn fingerprint(file: &dyn DiskFile, position: u64) -> Result<u32, DiskError> {
+pub(in crate::log) fn fingerprint(file: &dyn DiskFile, position: u64) -> Result<u32, DiskError> {
     let mut head = [0; HEADER_BYTES];
     let read = file.read_at(&mut head, position)?;
     Ok(crc32c(&head[..read]))
@@ -74,7 +74,7 @@ impl Log {
     }
 
     /// Adds a flaw. False if it was known. Waits for the device.
-    pub(super) fn quarantine(&mut self, flaw: Flaw) -> bool {
+    pub(in crate::log) fn quarantine(&mut self, flaw: Flaw) -> bool {
         if self.flaws.contains(&flaw) {
             return false;
         }
@@ -92,7 +92,7 @@ impl Log {
     }
 
     /// Reads the file, and keeps the flaws that have not been repaired.
-    pub(super) fn load_flaws(&mut self) -> Result<(), DiskError> {
+    pub(in crate::log) fn load_flaws(&mut self) -> Result<(), DiskError> {
         let (disk, file) = (self.dir.disk(), format!("{}/{QUARANTINE}", self.path));
         let sealed = read_small(&**disk, &file)?.unwrap_or_default();
         let body = unseal(MAGIC, &sealed).filter(|(version, _)| *version == VERSION).unwrap_or_default().1;
@@ -130,7 +130,7 @@ impl Log {
     }
 
     /// Ends a slice of a segment before its first flaw, and fails if it begins in one.
-    pub(super) fn before_flaws(
+    pub(in crate::log) fn before_flaws(
         &self,
         (segment, from): (i64, EndOffset),
         mut slice: ReadSlice,
@@ -143,7 +143,7 @@ impl Log {
             }
             if begins {
                 let Range { start, end } = flaw.offsets;
-                return Err(ReadError::Damaged(super::LogDamage::Quarantined { start, end }));
+                return Err(ReadError::Damaged(crate::log::LogDamage::Quarantined { start, end }));
             }
             (slice.length, slice.end) = (flaw.bytes.start - slice.position, SliceEnd::Boundary);
         }

@@ -3,11 +3,11 @@
 //! Such a file can still be read, written and flushed, but is gone with its last descriptor. Linux cannot give it a name again, so it
 //! is copied, without the log's lock.
 
-use super::Log;
-use super::closed::Closed;
 use crate::dir::{LogDir, Priority};
 use crate::disk::{DiskError, DiskErrorKind, DiskFile, Operation};
 use crate::durable::{Replacement, sync_parent, write_small};
+use crate::log::Log;
+use crate::log::closed::Closed;
 use crate::names::{FileKind, PARTITION_METADATA, Stage, path};
 use crate::segment::Segment;
 use crate::text;
@@ -34,8 +34,8 @@ pub struct WriteBack {
 
 /// A removed segment that is not durably written back. The log refuses appends meanwhile.
 #[derive(Debug)]
-pub(super) struct Unlinked {
-    pub(super) cause: DiskError,
+pub(in crate::log) struct Unlinked {
+    pub(in crate::log) cause: DiskError,
     /// Keeps the handle cache from closing it.
     _source: Arc<dyn DiskFile>,
 }

@@ -3,8 +3,10 @@
 //! Opening lists the directory and reads the segment with the flush point and those after it, nothing else: the cost
 //! does not grow with the log. Their recovery is described in `recover`.
 
-use super::claim::claim;
-use super::recover::{LogLocation, Recovery};
+mod claim;
+mod recover;
+pub(crate) mod unsettled;
+
 use super::{Log, LogConfig, LogDamage, OpenLogError, ReadError, Unsettled};
 use crate::aborted::AbortedTransaction;
 use crate::compact::complete_swaps;
@@ -20,6 +22,8 @@ use crate::scan::{HeaderScan, LocatedBatch, ScanError, read_marker, until_damage
 use crate::segment::Segment;
 use crate::text;
 use base::{EndOffset, LeaderEpoch, Now, Timestamp, TopicId, hit, planted};
+use claim::claim;
+use recover::{LogLocation, Recovery};
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
