@@ -3,52 +3,44 @@
 //! Everything else receives a typed struct that was built here once: [`TopicConfig`], or the part of [`NodeConfig`] for its
 //! component.
 
-mod broker_keys;
 mod client_metrics;
 mod connections;
 mod cordon;
 mod cut;
-mod delivery;
 mod demotion;
 mod getter;
 mod group;
-mod group_keys;
-mod ineffective;
 mod key;
+mod keys;
 mod layers;
-mod membership;
 mod mirror;
 mod node;
-mod own_keys;
 mod protection;
 mod registered;
 mod restore;
 mod review;
 mod schema_ids;
-mod schemas;
 mod sql_job;
 mod stores;
 mod throttle;
-mod tiering;
 mod topic;
-mod topic_keys;
 
 pub use client_metrics::{ClientAttribute, ClientMetrics};
 pub use connections::ConnectionLimits;
 pub(crate) use cordon::check_cordon;
 pub use cordon::{CORDON_KEY, cordon_covers_all, is_same_dir};
 pub use cut::Cut;
-pub use delivery::{
+pub use demotion::{Cause, DEGRADED_KEY, DEMOTED_KEY, Demotion, allows_auto_demotion};
+pub(crate) use group::check_group_setting;
+pub use group::delivery::{
     DEAD_LETTER_TOPIC_KEY, DEAD_LETTERS_ENABLE_KEY, DEAD_LETTERS_SWITCH_KEY, DeadLetterConfig,
     DeliveryConfig, NamedDeadLetterTopic, SHARE_RESET_KEY, StartAt, group_default,
 };
-pub use demotion::{Cause, DEGRADED_KEY, DEMOTED_KEY, Demotion, allows_auto_demotion};
-pub(crate) use group::check_group_setting;
+pub use group::membership::{MembershipConfig, RosterConfig};
 pub use group::{ConsumerGroupConfig, ConsumerGroupOverrides, Limited, Migration};
-pub use ineffective::why_ineffective;
 pub use key::{ConfigError, ConfigKey, Effect, Kind, Update, Valid, items};
+pub use keys::own_keys::{CLUSTER_ID_KEY, KAFKA_ENVIRONMENT_KEY, PRODUCER_ID_FLOOR_KEY};
 pub use layers::{Described, Layers, Overrides, Source, Synonym};
-pub use membership::{MembershipConfig, RosterConfig};
 pub use mirror::{
     Cuts, MIRROR_ADOPTING_KEY, MIRROR_CLIENT_KEY, MIRROR_COMPARING, MIRROR_CUTS_KEY, MIRROR_FENCE_KEY,
     MIRROR_FOLLOWS_START_KEY, MIRROR_LINK_KEY, MIRROR_NOT_A_COPY, MIRROR_ORIGINS_KEY, MIRROR_PAUSED,
@@ -70,27 +62,27 @@ pub use node::{
     StoreConfig, TRUSTED_NETWORK_KEY, TlsConfig, TransactionCoordinatorConfig, Voter, is_loopback,
     is_wildcard, jaas_settings,
 };
-pub use own_keys::{CLUSTER_ID_KEY, KAFKA_ENVIRONMENT_KEY, PRODUCER_ID_FLOOR_KEY};
 pub(crate) use protection::{PROTECTION_KEY, is_protection_off, stops_compaction};
 pub use registered::RegisteredSettings;
 pub(crate) use registered::{affects_elections, is_unclean_election_vetoed, sets_durability};
 pub use restore::{
     EPOCH_MARGIN, PRODUCER_ID_MARGIN, PRODUCER_ID_MAX, RESTORE_CLIENT_ID, RESTORE_LINK, first_producer_id_at,
 };
+pub use review::ineffective::why_ineffective;
 pub use review::{Review, data_dirs, review};
 pub use schema_ids::{SCHEMA_IDS_KEY, SchemaIds};
-pub use schemas::{SchemaCheck, SchemaChecks, SubjectName};
 pub use sql_job::{JobOwner, SqlJob};
 pub use stores::store_key;
 pub use throttle::{
     FOLLOWER_RATE_KEY, FOLLOWER_THROTTLED_KEY, LEADER_RATE_KEY, LEADER_THROTTLED_KEY, ThrottleRates,
     Throttled,
 };
-pub use tiering::{
+pub use topic::schemas::{SchemaCheck, SchemaChecks, SubjectName};
+pub use topic::tiering::{
     CONTENT_KEYS, Limit, TIERING_KEY, TierUpkeep, Tiering, is_tiering_key, is_tiering_requested,
     is_transient_key, manifest_settings,
 };
-pub(crate) use tiering::{
+pub(crate) use topic::tiering::{
     check_disabling, check_tier_compaction, check_tiering, is_purge_suspended, suspends_purges_on_start,
 };
 pub use topic::{Cleanup, Compression, Durability, TimestampType, TopicConfig};
@@ -220,19 +212,19 @@ impl ResourceKind {
 
 /// Every topic key, our own last.
 pub fn topic_keys() -> impl Iterator<Item = &'static ConfigKey> {
-    topic_keys::TOPIC_KEYS.iter().chain(own_topic_keys())
+    keys::topic_keys::TOPIC_KEYS.iter().chain(own_topic_keys())
 }
 
 fn own_topic_keys() -> impl Iterator<Item = &'static ConfigKey> {
-    schemas::KEYS.iter().chain(mirror::TOPIC_KEYS).chain(protection::KEYS)
+    topic::schemas::KEYS.iter().chain(mirror::TOPIC_KEYS).chain(protection::KEYS)
 }
 
 /// Every broker key, our own last.
 pub fn broker_keys() -> impl Iterator<Item = &'static ConfigKey> {
-    broker_keys::BROKER_KEYS
+    keys::broker_keys::BROKER_KEYS
         .iter()
         .chain(hidden_keys())
-        .chain(own_keys::OWN_KEYS)
+        .chain(keys::own_keys::OWN_KEYS)
         .chain(node::HTTP_KEYS)
         .chain(node::SQL_KEYS)
         .chain(node::remote_log::OWN_KEYS)
@@ -278,7 +270,7 @@ pub fn secret_place(kind: ResourceKind, resource: &str, key: &str) -> Option<Str
 
 /// Every group key.
 pub fn group_keys() -> impl Iterator<Item = &'static ConfigKey> {
-    group_keys::GROUP_KEYS.iter()
+    keys::group_keys::GROUP_KEYS.iter()
 }
 
 /// Every key of client metrics.

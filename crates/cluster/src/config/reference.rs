@@ -1,6 +1,6 @@
 //! Generates `docs/reference/config.md` from `reference.md` and the config table.
 
-use super::ineffective::{CONTROLLER_KEYS, INSTEAD};
+use super::review::ineffective::{CONTROLLER_KEYS, INSTEAD};
 use super::{ConfigKey, Effect, OWN_DEFAULTS, Update, broker_keys, group_keys, topic_keys};
 use alloc::format;
 use alloc::string::String;

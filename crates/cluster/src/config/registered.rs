@@ -24,7 +24,7 @@ const KEYS: &[&str] = &[
     CORDON_KEY,
     "default.replication.factor",
     "delete.topic.enable",
-    super::delivery::DEAD_LETTER_PREFIX_KEY,
+    super::group::delivery::DEAD_LETTER_PREFIX_KEY,
     "group.consumer.max.assignment.interval.ms",
     "group.consumer.max.heartbeat.interval.ms",
     "group.consumer.max.session.timeout.ms",

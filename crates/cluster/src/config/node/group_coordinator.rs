@@ -2,8 +2,8 @@
 
 use crate::config::getter::Getter;
 use crate::config::group::ConsumerGroupConfig;
+use crate::config::group::membership::RosterConfig;
 use crate::config::key::{ConfigError, ConfigKey, Effect, Kind, Update, Valid, row};
-use crate::config::membership::RosterConfig;
 use base::Span;
 
 /// The settings of the group coordinator.

@@ -59,8 +59,8 @@ pub use transactions::TransactionCoordinatorConfig;
 
 use super::getter::{Getter, keep, wrong};
 use super::key::{ConfigError, ConfigKey, Effect, Kind, Update, Valid, items, row};
+use super::keys::own_keys::{CLUSTER_ID_KEY, SECRETS_KEY_FILE};
 use super::layers::{Layers, Overrides};
-use super::own_keys::{CLUSTER_ID_KEY, SECRETS_KEY_FILE};
 use crate::acl::Policy;
 use alloc::string::String;
 use alloc::vec::Vec;

@@ -1,13 +1,15 @@
 //! Everything that can be said about a node's static settings without its files and sockets, all at once.
 
+pub(crate) mod ineffective;
+
 use super::getter::Getter;
-use super::ineffective::file_warnings;
 use super::key::{Effect, items};
 use super::node::{is_loopback, log, security};
 use super::{Layers, NodeConfig, Overrides, ResourceKind, SEGMENT_BYTES_MIN, broker_keys, distance, key_of};
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
+use ineffective::file_warnings;
 
 /// How many typing errors a key may have to be taken for another.
 const NEAR: usize = 2;

@@ -1,6 +1,8 @@
 //! The settings of consumer groups: those of the node, and what is set for single groups.
 
-use super::delivery::DeliveryConfig;
+pub(crate) mod delivery;
+pub(crate) mod membership;
+
 use super::getter::{Getter, wrong};
 use super::key::ConfigError;
 use super::layers::{Layers, Overrides};
@@ -8,6 +10,7 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use base::Span;
+use delivery::DeliveryConfig;
 
 /// The settings of the node for consumer groups. Those of type [`Limited`] can be set for each group, too.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,10 +1,10 @@
 //! The table of Kafka's broker keys: the tables of all components in one, sorted by name as DescribeConfigs lists them.
 
-use super::key::ConfigKey;
-use super::node::TABLES;
+use crate::config::key::ConfigKey;
+use crate::config::node::TABLES;
 
 /// Kafka's broker keys, sorted by name.
-pub(super) static BROKER_KEYS: [ConfigKey; COUNT] = merge();
+pub(in crate::config) static BROKER_KEYS: [ConfigKey; COUNT] = merge();
 
 const COUNT: usize = {
     let (mut count, mut table) = (0, 0);

@@ -1,9 +1,9 @@
 //! How the records of a share group are delivered.
 
-use super::getter::{Getter, wrong};
-use super::key::ConfigError;
-use super::layers::{Layers, Overrides};
 use super::membership::{limited, own, own_span};
+use crate::config::getter::{Getter, wrong};
+use crate::config::key::ConfigError;
+use crate::config::layers::{Layers, Overrides};
 use crate::topic_names::check_topic_name;
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -13,7 +13,7 @@ use base::{Span, planted};
 pub const DEAD_LETTER_TOPIC_KEY: &str = "errors.deadletterqueue.topic.name";
 /// The topic key that allows dead letters of share groups.
 pub const DEAD_LETTERS_ENABLE_KEY: &str = "errors.deadletterqueue.group.enable";
-pub(super) const DEAD_LETTER_PREFIX_KEY: &str = "errors.deadletterqueue.topic.name.prefix";
+pub(in crate::config) const DEAD_LETTER_PREFIX_KEY: &str = "errors.deadletterqueue.topic.name.prefix";
 /// The group key that says where a share group starts.
 pub const SHARE_RESET_KEY: &str = "share.auto.offset.reset";
 /// The group key by which a group opts out of dead letters.
@@ -97,7 +97,9 @@ pub fn group_default(key: &str, group: &Overrides, has_level_17: bool) -> Option
         return Some("false");
     }
     let earlier = DEFAULTS_BEFORE_LEVEL_17.iter().find(|(name, _)| *name == key && !has_level_17);
-    earlier.map(|(_, value)| *value).or_else(|| super::group_keys().find(|known| known.name == key)?.default)
+    earlier
+        .map(|(_, value)| *value)
+        .or_else(|| crate::config::group_keys().find(|known| known.name == key)?.default)
 }
 
 fn named_topic(group: &Overrides) -> Option<&str> {
@@ -150,7 +152,7 @@ impl DeliveryConfig {
     }
 
     /// Checks the settings of a group whose form the table of keys cannot describe. Other keys pass.
-    pub(super) fn check(layers: &Layers<'_>, key: &str, value: &str) -> Result<(), ConfigError> {
+    pub(in crate::config) fn check(layers: &Layers<'_>, key: &str, value: &str) -> Result<(), ConfigError> {
         let why = match key {
             SHARE_RESET_KEY if StartAt::parse(value).is_none() => {
                 "expected earliest, latest, or by_duration: and a duration such as PT12H or P7D".to_string()

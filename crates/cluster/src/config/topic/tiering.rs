@@ -1,13 +1,13 @@
 //! The settings of tiered storage: those of a topic, the rules between them, and those that a broker reads at run time.
 
-use super::getter::Getter;
-use super::key::{ConfigError, items};
-use super::layers::{Layers, Overrides, Source};
-use super::node::remote_log::{
+use crate::config::getter::Getter;
+use crate::config::key::{ConfigError, items};
+use crate::config::layers::{Layers, Overrides, Source};
+use crate::config::node::remote_log::{
     COPY_RATE, FETCH_RATE, FREE_PERCENT, LIST_OFFSETS_TIMEOUT, PURGE_SUSPENDED_KEY, READ_BACK_KEY,
     REMOTE_SCRUB_INTERVAL_KEY, REMOTE_SCRUB_RATE_KEY, SUSPEND_ON_START_KEY, SWEEP_INTERVAL, UPLOAD_INTERVAL,
 };
-use super::throttle::{FOLLOWER_THROTTLED_KEY, LEADER_THROTTLED_KEY};
+use crate::config::throttle::{FOLLOWER_THROTTLED_KEY, LEADER_THROTTLED_KEY};
 use alloc::format;
 use base::Span;
 
@@ -95,7 +95,7 @@ impl Limit {
 }
 
 impl Tiering {
-    pub(super) fn resolve(layers: &Layers<'_>, topic: &Overrides) -> Self {
+    pub(in crate::config) fn resolve(layers: &Layers<'_>, topic: &Overrides) -> Self {
         if !is_tiering_requested(topic) {
             return Self::default();
         }

@@ -1,15 +1,18 @@
 //! A topic's settings as the broker uses them: built once per change, passed by reference, no strings inside.
 
+pub(crate) mod schemas;
+pub(crate) mod tiering;
+
 use super::key::items;
+use super::keys::own_keys::{RATIO_CHECK_KEY, RETENTION_ARRIVAL_KEY, VALIDATION_KEY};
 use super::layers::{Layers, Overrides};
 use super::mirror::{Cuts, MIRROR_PROMOTED_KEY, Mirroring, follows_log_start};
-use super::own_keys::{RATIO_CHECK_KEY, RETENTION_ARRIVAL_KEY, VALIDATION_KEY};
-use super::schemas::SchemaChecks;
 use super::throttle::{FOLLOWER_THROTTLED_KEY, LEADER_THROTTLED_KEY, Throttled};
-use super::tiering::Tiering;
 use crate::partition::MinIsr;
 use alloc::borrow::Cow;
 use base::Span;
+use schemas::SchemaChecks;
+use tiering::Tiering;
 
 /// When a record counts as safe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -1,8 +1,8 @@
 //! Finds settings that are accepted but have no effect, or not the one that they state, so that they can be reported.
 
-use super::key::counts;
-use super::node::sasl::FRAME_BYTES_MAX;
-use super::{
+use crate::config::key::counts;
+use crate::config::node::sasl::FRAME_BYTES_MAX;
+use crate::config::{
     CORDON_KEY, ConfigKey, DURABILITY_KEY, Effect, HTTP_LISTENER, NodeConfig, Overrides, ResourceKind,
     SEGMENT_BYTES_MIN, Update, check_new_value, key_of, topic_keys,
 };
@@ -12,7 +12,7 @@ use alloc::vec::Vec;
 use core::net::IpAddr;
 
 /// What happens instead, for keys without effect on which an operator may rely.
-pub(super) const INSTEAD: &[(&[&str], &str)] = &[
+pub(in crate::config) const INSTEAD: &[(&[&str], &str)] = &[
     (&["compression.lz4.level"], "lz4 always compresses at its fast level"),
     (
         &["flush.ms", "log.flush.interval.ms"],
@@ -34,7 +34,7 @@ pub(super) const INSTEAD: &[(&[&str], &str)] = &[
 ];
 
 /// Keys that only the active controller reads, from its own file.
-pub(super) const CONTROLLER_KEYS: &[&str] = &[
+pub(in crate::config) const CONTROLLER_KEYS: &[&str] = &[
     "auto.leader.rebalance.enable",
     "broker.session.timeout.ms",
     "controller.quorum.auto.join.enable",
@@ -42,20 +42,20 @@ pub(super) const CONTROLLER_KEYS: &[&str] = &[
     "delegation.token.expiry.time.ms",
     "delegation.token.max.lifetime.ms",
     "leader.imbalance.check.interval.seconds",
-    super::demotion::AUTO_DEMOTION_KEY,
+    crate::config::demotion::AUTO_DEMOTION_KEY,
 ];
 
 /// A warning for each of a node's static settings that does not take effect.
-pub(super) fn file_warnings(fixed: &Overrides, node: &NodeConfig) -> Vec<String> {
+pub(in crate::config) fn file_warnings(fixed: &Overrides, node: &NodeConfig) -> Vec<String> {
     let warning = |(name, value): (&String, &String)| {
         let key = key_of(ResourceKind::Broker, name)?;
         let value = key.canonical(value);
-        if name == super::REMOVAL_KEY {
+        if name == crate::config::REMOVAL_KEY {
             return Some(format!(
                 "{name} has no effect in a file: `ottla cluster remove` sets it at run time"
             ));
         }
-        if [super::DEMOTED_KEY, super::DEGRADED_KEY].contains(&name.as_str()) {
+        if [crate::config::DEMOTED_KEY, crate::config::DEGRADED_KEY].contains(&name.as_str()) {
             return Some(format!("{name} has no effect in a file: use `ottla cluster demote`"));
         }
         let misplaced = || wrong_listener(name, key, node).or_else(|| wrong_role(name, value, node));

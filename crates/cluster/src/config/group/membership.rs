@@ -1,8 +1,8 @@
 //! The settings for the members of share groups and streams groups.
 
-use super::getter::Getter;
-use super::group::Limited;
-use super::layers::{Layers, Overrides};
+use super::Limited;
+use crate::config::getter::Getter;
+use crate::config::layers::{Layers, Overrides};
 use alloc::format;
 use base::Span;
 use core::str::FromStr;
@@ -35,17 +35,17 @@ pub struct RosterConfig {
 }
 
 /// A value that is set for a group.
-pub(super) fn own<T: FromStr>(group: &Overrides, key: &str) -> Option<T> {
+pub(in crate::config) fn own<T: FromStr>(group: &Overrides, key: &str) -> Option<T> {
     group.get(key)?.trim().parse().ok()
 }
 
 /// A number of milliseconds that is set for a group.
-pub(super) fn own_span(group: &Overrides, key: &str) -> Option<Span> {
+pub(in crate::config) fn own_span(group: &Overrides, key: &str) -> Option<Span> {
     own(group, key).map(Span::from_wire_millis)
 }
 
 /// The time `group.KIND.WHAT` with its limits.
-pub(super) fn limited(get: &Getter<'_>, kind: &str, what: &str) -> Limited {
+pub(in crate::config) fn limited(get: &Getter<'_>, kind: &str, what: &str) -> Limited {
     let span = |bound: &str| get.checked_span(&format!("group.{kind}.{bound}{what}"));
     Limited { span: span(""), min: span("min."), max: span("max.") }
 }
@@ -78,7 +78,7 @@ impl MembershipConfig {
 }
 
 impl RosterConfig {
-    pub(super) fn resolve(get: &Getter<'_>) -> Self {
+    pub(in crate::config) fn resolve(get: &Getter<'_>) -> Self {
         Self {
             share: MembershipConfig::resolve(get, "share"),
             streams: MembershipConfig::resolve(get, "streams"),

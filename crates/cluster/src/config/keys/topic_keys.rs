@@ -1,11 +1,11 @@
 //! Topic keys: Kafka 4.4's names, types and defaults, and which of them have an effect here.
 
-use super::key::{ConfigKey, Effect, Kind, Update, Valid, row};
-use super::throttle::{FOLLOWER_THROTTLED_KEY, LEADER_THROTTLED_KEY};
+use crate::config::key::{ConfigKey, Effect, Kind, Update, Valid, row};
+use crate::config::throttle::{FOLLOWER_THROTTLED_KEY, LEADER_THROTTLED_KEY};
 
 /// Every topic key, sorted by name.
 #[rustfmt::skip] // one row per key reads as the table it is
-pub(super) const TOPIC_KEYS: &[ConfigKey] = &[
+pub(in crate::config) const TOPIC_KEYS: &[ConfigKey] = &[
     row("cleanup.policy", Kind::List, Some("delete"), Valid::OneOf(&["compact", "delete"]), Update::Dynamic, Some("log.cleanup.policy"), Effect::Used("The retention policy for old segments: delete, compact or both. An empty list retains everything.")),
     row("compression.gzip.level", Kind::Int, Some("-1"), Valid::Levels { low: 1, high: 9, also: -1 }, Update::Dynamic, Some("compression.gzip.level"), Effect::Used("The gzip level when the broker recompresses.")),
     row("compression.lz4.level", Kind::Int, Some("9"), Valid::Range { low: 1, high: 17 }, Update::Dynamic, Some("compression.lz4.level"), Effect::None),

@@ -1,10 +1,10 @@
 //! Group keys: Kafka 4.4's names and types, and our own.
 
-use super::key::{ConfigKey, Effect, Kind, Update, Valid, row};
+use crate::config::key::{ConfigKey, Effect, Kind, Update, Valid, row};
 
 /// Every group key, sorted by name.
 #[rustfmt::skip] // one row per key reads as the table it is
-pub(super) const GROUP_KEYS: &[ConfigKey] = &[
+pub(in crate::config) const GROUP_KEYS: &[ConfigKey] = &[
     row("consumer.assignment.interval.ms", Kind::Int, Some("1000"), Valid::Any, Update::Dynamic, Some("group.consumer.assignment.interval.ms"), Effect::Used("The shortest interval between two assignments.")),
     row("consumer.heartbeat.interval.ms", Kind::Int, Some("5000"), Valid::Any, Update::Dynamic, Some("group.consumer.heartbeat.interval.ms"), Effect::Used("The longest interval between the heartbeats of a member.")),
     row("consumer.session.timeout.ms", Kind::Int, Some("45000"), Valid::Any, Update::Dynamic, Some("group.consumer.session.timeout.ms"), Effect::Used("A member that sends no heartbeat for this time is removed.")),

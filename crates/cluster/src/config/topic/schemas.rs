@@ -1,6 +1,6 @@
 //! The settings of topics whose records are checked against schemas. The keys are Confluent's, and one of our own.
 
-use super::key::{ConfigKey, Effect, Kind, Update, Valid, row};
+use crate::config::key::{ConfigKey, Effect, Kind, Update, Valid, row};
 use alloc::borrow::Cow;
 
 /// Which records of a topic are checked, and how.
@@ -36,7 +36,7 @@ pub enum SubjectName {
 
 impl SchemaChecks {
     /// `get` returns the value of a key.
-    pub(super) fn resolve<'a>(get: impl Fn(&str) -> Cow<'a, str>) -> Self {
+    pub(in crate::config) fn resolve<'a>(get: impl Fn(&str) -> Cow<'a, str>) -> Self {
         let check = |ids: &str, names: &str, own: &str| {
             let own = get(own);
             let is_checked = get(ids) == "true" || own == "id" || own == "payload";
@@ -82,7 +82,7 @@ const STRATEGIES: Valid = Valid::OneOf(&[
 
 /// The keys, sorted by name. Topics show them only if they are set, because Apache Kafka does not have them.
 #[rustfmt::skip] // one row per key reads as the table it is
-pub(super) const KEYS: &[ConfigKey] = &[
+pub(in crate::config) const KEYS: &[ConfigKey] = &[
     row(KEY_IDS, Kind::Boolean, Some("false"), Valid::Any, Update::Dynamic, None, Effect::Used("Whether keys need a schema that is registered under the topic's subject for keys.")),
     row(KEY_NAMES, Kind::String, BY_TOPIC, STRATEGIES, Update::Dynamic, None, Effect::Used("The subject name strategy for keys.")),
     row(VALUE_IDS, Kind::Boolean, Some("false"), Valid::Any, Update::Dynamic, None, Effect::Used("Whether values need a schema that is registered under the topic's subject for values.")),

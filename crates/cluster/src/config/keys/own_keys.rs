@@ -1,12 +1,12 @@
 //! Broker keys that Kafka does not have.
 
-use super::demotion::{AUTO_DEMOTION_KEY, Cause, DEGRADED_KEY, DEMOTED_KEY};
-use super::key::{ConfigKey, Effect, Kind, Update, Valid, row};
-use super::node::GROUPS_CLAIM_KEY;
-use super::{BALANCER_KEY, DURABILITY_KEY, REMOVAL_KEY};
+use crate::config::demotion::{AUTO_DEMOTION_KEY, Cause, DEGRADED_KEY, DEMOTED_KEY};
+use crate::config::key::{ConfigKey, Effect, Kind, Update, Valid, row};
+use crate::config::node::GROUPS_CLAIM_KEY;
+use crate::config::{BALANCER_KEY, DURABILITY_KEY, REMOVAL_KEY};
 
 /// The key that names the file with the keys for secrets.
-pub(super) const SECRETS_KEY_FILE: &str = "ottla.secrets.key.file";
+pub(in crate::config) const SECRETS_KEY_FILE: &str = "ottla.secrets.key.file";
 
 /// The key that chooses the id of a new cluster.
 pub const CLUSTER_ID_KEY: &str = "ottla.cluster.id";
@@ -18,16 +18,16 @@ pub const KAFKA_ENVIRONMENT_KEY: &str = "ottla.kafka.environment.enable";
 pub const PRODUCER_ID_FLOOR_KEY: &str = "ottla.producer.id.floor";
 
 /// The key that switches the validation of compressed batches off.
-pub(super) const VALIDATION_KEY: &str = "ottla.compression.validation.enable";
+pub(in crate::config) const VALIDATION_KEY: &str = "ottla.compression.validation.enable";
 
 /// The key that makes retention go by timestamps alone.
-pub(super) const RETENTION_ARRIVAL_KEY: &str = "ottla.retention.arrival.time.enable";
+pub(in crate::config) const RETENTION_ARRIVAL_KEY: &str = "ottla.retention.arrival.time.enable";
 
 /// The key with the size up to which a batch may have any compression ratio.
-pub(super) const RATIO_CHECK_KEY: &str = "ottla.compression.ratio.check.bytes";
+pub(in crate::config) const RATIO_CHECK_KEY: &str = "ottla.compression.ratio.check.bytes";
 
 /// Keys that Kafka does not have.
-pub(super) const OWN_KEYS: &[ConfigKey] = &[
+pub(in crate::config) const OWN_KEYS: &[ConfigKey] = &[
     row(
         GROUPS_CLAIM_KEY,
         Kind::String,
@@ -71,7 +71,7 @@ pub(super) const OWN_KEYS: &[ConfigKey] = &[
         ),
     ),
     row(
-        super::TRAFFIC_BALANCER_KEY,
+        crate::config::TRAFFIC_BALANCER_KEY,
         Kind::Boolean,
         Some("false"),
         Valid::Any,
@@ -93,7 +93,7 @@ pub(super) const OWN_KEYS: &[ConfigKey] = &[
         ),
     ),
     row(
-        super::node::INITIAL_USERS_KEY,
+        crate::config::node::INITIAL_USERS_KEY,
         Kind::Password,
         None,
         Valid::Any,
@@ -237,7 +237,7 @@ pub(super) const OWN_KEYS: &[ConfigKey] = &[
         ),
     ),
     row(
-        super::PRODUCER_IDS_KEY,
+        crate::config::PRODUCER_IDS_KEY,
         Kind::Int,
         Some("500000"),
         Valid::AtLeast(1),
@@ -248,7 +248,7 @@ pub(super) const OWN_KEYS: &[ConfigKey] = &[
         ),
     ),
     row(
-        super::SCHEMA_IDS_KEY,
+        crate::config::SCHEMA_IDS_KEY,
         Kind::List,
         None,
         Valid::Any,
