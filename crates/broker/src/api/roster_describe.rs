@@ -26,7 +26,7 @@ const NOT_STORED: i8 = 1;
 const AVAILABLE: i8 = 3;
 
 /// A group's position in the response, and what its client may see.
-pub(super) struct Place {
+pub(super) struct GroupToDescribe {
     at: usize,
     caller: Arc<Caller>,
     has_description: bool,
@@ -35,7 +35,7 @@ pub(super) struct Place {
 /// Adds a command for each group, and returns its name with its authorized operations, or with its refusal.
 fn add_commands(
     cx: &CoordinatorContext<'_>,
-    commands: &mut ShardCommands<Place>,
+    commands: &mut ShardCommands<GroupToDescribe>,
     (mut names, feature): (Vec<Str>, &str),
     (has_operations, has_description): (bool, bool),
     command: fn(Token, Vec<GroupId>) -> Command,
@@ -50,7 +50,7 @@ fn add_commands(
         if name.is_empty() {
             return Err(ErrorCode::InvalidGroupId.into());
         }
-        let place = Place { at, caller: cx.raw.caller.clone(), has_description };
+        let place = GroupToDescribe { at, caller: cx.raw.caller.clone(), has_description };
         commands.add(commands.shard_of(name), place, |token| command(token, vec![name.as_str().into()]));
         Ok(if has_operations { access.operations(ResourceType::Group, name) } else { NOT_ASKED })
     };
@@ -58,7 +58,11 @@ fn add_commands(
 }
 
 /// A group with a topic that the client may not describe is refused as a whole.
-fn check_topics<'a>(view: &View, place: &Place, mut topics: impl Iterator<Item = &'a Str>) -> Outcome<()> {
+fn check_topics<'a>(
+    view: &View,
+    place: &GroupToDescribe,
+    mut topics: impl Iterator<Item = &'a Str>,
+) -> Outcome<()> {
     let access = Access::new(NEEDS, view, &place.caller);
     Ok(topics.try_for_each(|name| access.topic(name))?)
 }
@@ -87,12 +91,12 @@ impl Api for ShareGroupDescribe {
 }
 
 impl OnCoordinator for ShareGroupDescribe {
-    type Part = Place;
+    type Part = GroupToDescribe;
 
     fn start(
         cx: &mut CoordinatorContext<'_>,
         request: Self::Request,
-        commands: &mut ShardCommands<Place>,
+        commands: &mut ShardCommands<GroupToDescribe>,
     ) -> share::ShareGroupDescribeResponse {
         let wishes = (request.include_authorized_operations, false);
         let groups = add_commands(
@@ -111,7 +115,7 @@ impl OnCoordinator for ShareGroupDescribe {
     fn add_reply(
         view: &View,
         response: &mut share::ShareGroupDescribeResponse,
-        place: Place,
+        place: GroupToDescribe,
         reply: Result<Reply, ErrorCode>,
     ) {
         let result = match reply {
@@ -135,12 +139,12 @@ impl Api for StreamsGroupDescribe {
 }
 
 impl OnCoordinator for StreamsGroupDescribe {
-    type Part = Place;
+    type Part = GroupToDescribe;
 
     fn start(
         cx: &mut CoordinatorContext<'_>,
         request: Self::Request,
-        commands: &mut ShardCommands<Place>,
+        commands: &mut ShardCommands<GroupToDescribe>,
     ) -> streams::StreamsGroupDescribeResponse {
         let wishes = (request.include_authorized_operations, request.include_topology_description);
         let groups = add_commands(
@@ -159,7 +163,7 @@ impl OnCoordinator for StreamsGroupDescribe {
     fn add_reply(
         view: &View,
         response: &mut streams::StreamsGroupDescribeResponse,
-        place: Place,
+        place: GroupToDescribe,
         reply: Result<Reply, ErrorCode>,
     ) {
         let result = match reply {

@@ -13,13 +13,13 @@ use wire::{
 };
 
 /// The positions of a topic and of its partition in the response.
-type Place = (usize, usize);
+type ResponsePosition = (usize, usize);
 
 /// Adds the command for one partition.
 fn add(
     cx: &CoordinatorContext<'_>,
-    commands: &mut ShardCommands<StateMachine, Place>,
-    place: Place,
+    commands: &mut ShardCommands<StateMachine, ResponsePosition>,
+    place: ResponsePosition,
     (group, topic, partition): (&str, Uuid, i32),
     operation: StateOperation,
 ) -> Result<(), ErrorCode> {
@@ -50,12 +50,12 @@ macro_rules! state_api {
         }
 
         impl OnCoordinator<StateMachine> for $name {
-            type Part = Place;
+            type Part = ResponsePosition;
 
             fn start(
                 cx: &mut CoordinatorContext<'_>,
                 request: $api::$request,
-                commands: &mut ShardCommands<StateMachine, Place>,
+                commands: &mut ShardCommands<StateMachine, ResponsePosition>,
             ) -> $api::$response {
                 let operation: fn(&$api::PartitionData) -> StateOperation = $operation;
                 let allowed = cx.access::<Self>().cluster();
@@ -80,7 +80,7 @@ macro_rules! state_api {
             fn add_reply(
                 _view: &View,
                 response: &mut $api::$response,
-                (at, index): Place,
+                (at, index): ResponsePosition,
                 outcome: Result<StateReply, ErrorCode>,
             ) {
                 let fill: fn(&mut $api::PartitionResult, ShareState) = $fill;

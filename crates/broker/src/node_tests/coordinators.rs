@@ -1,7 +1,7 @@
 //! Groups, committed offsets and transactions.
 
 use super::requests::{batch, produce_request};
-use super::{Case, Place, Site, Trial, case, check};
+use super::{Case, Scope, Site, Trial, case, check};
 use cluster::config::ResourceKind;
 use cluster::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use wire::ErrorCode;
@@ -192,7 +192,7 @@ fn id_expires(trial: &Trial, file: &str) -> bool {
 fn remote_coordinator_is_asked_less_often(trial: &Trial) -> bool {
     let wait =
         |trial| wait_for_the_last_transaction(trial, "add.partitions.to.txn.retry.backoff.max.ms=5000", 2);
-    let default = Trial { setting: String::new(), place: Place::Nowhere };
+    let default = Trial { setting: String::new(), place: Scope::Nowhere };
     wait(trial) > wait(&default)
 }
 
@@ -203,7 +203,7 @@ fn wait_for_the_last_transaction(trial: &Trial, file: &str, leader: usize) -> i6
         "transaction.state.log.replication.factor=1 ottla.balancer.enable=false replica.lag.time.max.ms=1000";
     let fixed = format!("{fixed} {file}");
     let mut site = ready(trial, &fixed);
-    let setting = if trial.place == Place::File { &trial.setting } else { "" };
+    let setting = if trial.place == Scope::File { &trial.setting } else { "" };
     (0..leader).for_each(|_| site.join(&format!("{fixed} {setting}")));
     site.reassign(&[leader, leader + 1].map(|id| i32::try_from(id).unwrap()));
     site.run(1_000);

@@ -37,7 +37,7 @@ use site::Site;
 
 /// Where a key is set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Place {
+enum Scope {
     Nowhere,
     File,
     EachBroker,
@@ -51,7 +51,7 @@ enum Place {
 struct Trial {
     /// `KEY=VALUE`.
     setting: String,
-    place: Place,
+    place: Scope,
 }
 
 struct Case {
@@ -69,10 +69,10 @@ fn check(cases: &[Case]) {
     let mut wrong = Vec::new();
     for Case { keys, value, probe } in cases {
         let trials = keys.split(' ').flat_map(|key| places(key).into_iter().map(move |place| (key, place)));
-        for (key, place) in trials.chain([(*keys, Place::Nowhere)]) {
+        for (key, place) in trials.chain([(*keys, Scope::Nowhere)]) {
             let trial = Trial { setting: format!("{key}={value}"), place };
             let seen = std::panic::catch_unwind(|| probe(&trial)).ok();
-            if seen != Some(place != Place::Nowhere) {
+            if seen != Some(place != Scope::Nowhere) {
                 wrong.push(format!("{} in {place:?}: effect seen: {seen:?}", trial.setting));
             }
         }
@@ -80,15 +80,15 @@ fn check(cases: &[Case]) {
     assert!(wrong.is_empty(), "{wrong:#?}");
 }
 
-fn places(name: &str) -> Vec<Place> {
+fn places(name: &str) -> Vec<Scope> {
     let mut places = match key_of(ResourceKind::Broker, name).map(|key| key.update) {
         None => Vec::new(),
-        Some(Update::ReadOnly) => vec![Place::File],
-        Some(Update::PerBroker) => vec![Place::File, Place::EachBroker],
-        Some(Update::Dynamic) => vec![Place::File, Place::EachBroker, Place::AllBrokers],
+        Some(Update::ReadOnly) => vec![Scope::File],
+        Some(Update::PerBroker) => vec![Scope::File, Scope::EachBroker],
+        Some(Update::Dynamic) => vec![Scope::File, Scope::EachBroker, Scope::AllBrokers],
     };
-    places.extend(key_of(ResourceKind::Topic, name).iter().flat_map(|_| [Place::NewTopic, Place::Topic]));
-    places.extend(key_of(ResourceKind::Group, name).map(|_| Place::Group));
+    places.extend(key_of(ResourceKind::Topic, name).iter().flat_map(|_| [Scope::NewTopic, Scope::Topic]));
+    places.extend(key_of(ResourceKind::Group, name).map(|_| Scope::Group));
     assert!(!places.is_empty(), "{name} is no key");
     places
 }
@@ -107,14 +107,14 @@ impl Trial {
     /// Nodes with a file, and the topic `t` with replicas and settings. Node 1 is the controller.
     fn cluster(&self, nodes: usize, file: &str, replicas: &[i32], topic: &str) -> Site {
         let at = |place| if self.place == place { self.setting.as_str() } else { "" };
-        let mut site = Site::start(&vec![format!("{file} {}", at(Place::File)).as_str(); nodes]);
-        assert_eq!(site.create("t", replicas, &format!("{topic} {}", at(Place::NewTopic))), 0);
+        let mut site = Site::start(&vec![format!("{file} {}", at(Scope::File)).as_str(); nodes]);
+        assert_eq!(site.create("t", replicas, &format!("{topic} {}", at(Scope::NewTopic))), 0);
         let (kind, names) = match self.place {
-            Place::Nowhere | Place::File | Place::NewTopic => return site,
-            Place::EachBroker => (ResourceKind::Broker, (1..=nodes).map(|id| id.to_string()).collect()),
-            Place::AllBrokers => (ResourceKind::Broker, vec![String::new()]),
-            Place::Topic => (ResourceKind::Topic, vec!["t".into()]),
-            Place::Group => (ResourceKind::Group, vec!["g".into()]),
+            Scope::Nowhere | Scope::File | Scope::NewTopic => return site,
+            Scope::EachBroker => (ResourceKind::Broker, (1..=nodes).map(|id| id.to_string()).collect()),
+            Scope::AllBrokers => (ResourceKind::Broker, vec![String::new()]),
+            Scope::Topic => (ResourceKind::Topic, vec!["t".into()]),
+            Scope::Group => (ResourceKind::Group, vec!["g".into()]),
         };
         for name in names {
             site.set(kind, &name, &self.setting);

@@ -1,6 +1,6 @@
 //! Authentication, the authorizer and delegation tokens.
 
-use super::{Case, Place, Site, Trial, case, check};
+use super::{Case, Scope, Site, Trial, case, check};
 use crate::ConnId;
 use wire::create_delegation_token::{CreateDelegationTokenRequest, CreateDelegationTokenResponse};
 use wire::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
@@ -34,7 +34,7 @@ fn each_setting_takes_effect() {
 
 /// A node without topics: anonymous clients may not be able to create one.
 fn start(trial: &Trial, file: &str) -> Site {
-    Site::start(&[&format!("{file} {}", if trial.place == Place::File { &trial.setting } else { "" })])
+    Site::start(&[&format!("{file} {}", if trial.place == Scope::File { &trial.setting } else { "" })])
 }
 
 fn anonymous_may_create(trial: &Trial) -> bool {

@@ -20,7 +20,7 @@ pub(super) const BLOCKS_AT: u64 = 4096;
 
 /// Where the bytes of an entry belong.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Place<'a> {
+pub(super) struct SegmentPosition<'a> {
     /// The directory of the partition.
     pub(super) dir: &'a str,
     pub(super) topic: TopicId,
@@ -51,7 +51,7 @@ impl<'a> Block<'a> {
     }
 
     /// Adds an entry, and returns the room for its bytes.
-    pub(super) fn push(&mut self, place: Place<'_>, length: u32) -> &mut [u8] {
+    pub(super) fn push(&mut self, place: SegmentPosition<'_>, length: u32) -> &mut [u8] {
         let dir_length = u16::try_from(place.dir.len()).expect("a file's name is short");
         let fields: [&[u8]; 6] = [
             &place.topic.0.0,
@@ -115,7 +115,7 @@ impl<'a> Decoded<'a> {
     }
 
     /// In the order in which they were written.
-    pub(super) fn entries(self) -> impl Iterator<Item = (Place<'a>, &'a [u8])> {
+    pub(super) fn entries(self) -> impl Iterator<Item = (SegmentPosition<'a>, &'a [u8])> {
         self.blocks.into_iter().flat_map(|mut block| std::iter::from_fn(move || take_entry(&mut block)))
     }
 }
@@ -138,13 +138,13 @@ fn split_block<'a>(rest: &'a [u8], stamp: &[u8]) -> Option<(&'a [u8], &'a [u8])>
     rest.split_at_checked(length as usize).filter(|(entries, _)| crc32c(entries) == checksum)
 }
 
-fn take_entry<'a>(rest: &mut &'a [u8]) -> Option<(Place<'a>, &'a [u8])> {
+fn take_entry<'a>(rest: &mut &'a [u8]) -> Option<(SegmentPosition<'a>, &'a [u8])> {
     let (topic, base) = (TopicId(Uuid(take(rest)?)), i64::from_be_bytes(take(rest)?));
     let (position, length) = (u64::from_be_bytes(take(rest)?), u32::from_be_bytes(take(rest)?));
     let dir_length = usize::from(u16::from_be_bytes(take(rest)?));
     let dir = std::str::from_utf8(rest.split_off(..dir_length)?).ok()?;
     PartitionName::parse(dir)?;
-    Some((Place { dir, topic, base, position }, rest.split_off(..length as usize)?))
+    Some((SegmentPosition { dir, topic, base, position }, rest.split_off(..length as usize)?))
 }
 
 /// The size of an entry with `length` bytes of a partition.

@@ -26,7 +26,7 @@ use crate::durable::{remove_if_there, sync_parent};
 use crate::names::{FileKind, JOURNAL, Stage, path};
 use base::{hit, planted};
 use file::JournalFile;
-use format::{Block, Place};
+use format::{Block, SegmentPosition};
 use std::collections::BTreeMap;
 use std::sync::{Arc, MutexGuard, PoisonError, TryLockError, Weak};
 
@@ -228,7 +228,8 @@ impl Journal {
         self.was_used = true;
         let fill = |block: &mut Block<'_>| {
             tails().all(|(job, Tail { base, position, length }, segment)| {
-                let bytes = block.push(Place { dir: &job.dir, topic: job.key.topic, base, position }, length);
+                let bytes = block
+                    .push(SegmentPosition { dir: &job.dir, topic: job.key.topic, base, position }, length);
                 segment.read_at(bytes, position) == Ok(bytes.len())
             })
         };

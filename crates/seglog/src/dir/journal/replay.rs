@@ -1,6 +1,6 @@
 //! What the journal of an earlier process has, and how it gets back into the segments.
 
-use super::format::{Decoded, Place};
+use super::format::{Decoded, SegmentPosition};
 use super::overlay::Overlay;
 use super::saved::JournalFault;
 use super::{open_segment, remove};
@@ -55,7 +55,7 @@ impl Journaled {
         let mut segments = BTreeMap::<_, Vec<Run>>::new();
         let decoded = Decoded::new(&file);
         let is_damaged = decoded.is_damaged;
-        for (Place { dir, topic, base, position }, bytes) in decoded.entries() {
+        for (SegmentPosition { dir, topic, base, position }, bytes) in decoded.entries() {
             let runs = segments.entry((dir.to_owned(), base, topic)).or_default();
             match runs.last_mut() {
                 // A round that was postponed is repeated from the same position.
