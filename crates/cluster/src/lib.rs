@@ -12,6 +12,7 @@ pub mod delegation;
 pub mod health;
 pub mod image;
 pub mod load;
+pub mod mirror_link;
 pub mod partition;
 pub mod placement;
 pub mod quota;

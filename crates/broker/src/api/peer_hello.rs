@@ -2,7 +2,6 @@
 
 use super::access::Access;
 use super::{Api, Malformed, NODE, Need};
-use crate::monitoring::health::report::{ProbeSize, Report};
 use crate::node::identity::{Address, Identity, MIXED_RELEASES};
 use crate::node::refusals::Joiner;
 use crate::node::request::{EncodedFrame, RawRequest};
@@ -13,6 +12,7 @@ use crate::security::caller::{Caller, Principal};
 use base::{BrokerId, Now, Uuid, hit, planted};
 use cluster::config::{INTER_BROKER_LEVEL, Route};
 use cluster::controller::OTTLA_VERSION;
+use cluster::health::{ProbeSize, Report};
 use wire::ErrorCode;
 use wire::peer_hello::{PeerApi, PeerHelloRequest, PeerHelloResponse};
 

@@ -2,12 +2,12 @@
 
 use super::prober::{Port, Unreachable};
 use super::{Measured, Metadata};
-use crate::monitoring::health::report::NodeFinding;
 use crate::monitoring::health::status::Standing;
 use crate::monitoring::health::{Check, Finding};
 use crate::owner::effects::{Effects, Level};
 use base::{BrokerId, Instant, Now, Span, hit};
 use cluster::config::{Cause, Demotion, producer_ids_max};
+use cluster::health::NodeFinding;
 use cluster::health::{PAUSES_MIN, STALLED_FLUSH};
 use replica::FlushTimes;
 use std::sync::atomic::Ordering;

@@ -14,13 +14,13 @@ mod traffic;
 
 use super::Metadata;
 use crate::monitoring::health::Check;
-use crate::monitoring::health::report::Report;
 use crate::monitoring::health::status::{Reports, Standing, Status};
 use crate::node::identity::{Address, Identity};
 use crate::node::wall_clock::continued;
 use crate::owner::effects::{Effects, Input};
 use base::{BrokerId, Instant, Now, Rng, Span};
 use clocks::Clocks;
+use cluster::health::Report;
 use cluster::health::{Demotions, Diagnosis, SLOW_FLUSH, Vitals};
 use pauses::Pauses;
 use prober::{Port, Prober, Target, Unreachable};

@@ -4,13 +4,13 @@
 //! first one of a link is small. The others are padded beyond an Ethernet frame, and only they count as
 //! success: a path that drops full-size packets carries heartbeats, but no records.
 
-use crate::monitoring::health::report::{ProbeSize, Report};
 use crate::monitoring::health::status::StatusBoard;
 use crate::node::identity::{Address, Identity};
 use crate::owner::effects::{Effects, Input, LinkFailure};
 use crate::peer::{LinkEvent, Links};
 use base::{BrokerId, Instant, Now, Rng, Span};
 use bytes::Bytes;
+use cluster::health::{ProbeSize, Report};
 use std::collections::BTreeMap;
 use wire::Message as _;
 use wire::peer_hello::{PeerHelloRequest, PeerHelloResponse};

@@ -1,9 +1,8 @@
 //! The measured part of a node's health. The metadata owner publishes it once a second, and reactors, probes and
 //! the metrics read it. No lock here is ever held while a thread waits for the disk.
 
-use super::report::{NodeFinding, Report};
 use base::{BrokerId, Instant, Span, Timestamp};
-use cluster::health::{Demotions, Vitals};
+use cluster::health::{Demotions, NodeFinding, Report, Vitals};
 use replica::FlushTimes;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};

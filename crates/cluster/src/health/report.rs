@@ -1,9 +1,13 @@
 //! The health reports that nodes exchange, and their encoding in a tagged field. A later
 //! release may append to the encoding, because trailing bytes are ignored.
 
+use super::finding::NodeFinding;
+use super::vitals::Vitals;
+use alloc::string::String;
+use alloc::vec;
+use alloc::vec::Vec;
 use base::{BrokerId, Span, Timestamp};
 use bytes::{Buf as _, BufMut as _, Bytes};
-use cluster::health::Vitals;
 
 /// The bytes of a text that are sent at most.
 const TEXT_BYTES_MAX: usize = 2_000;
@@ -13,7 +17,7 @@ const PADDED_BYTES: usize = 1_600;
 
 /// The size of a health probe and of its response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ProbeSize {
+pub enum ProbeSize {
     /// Without findings, so that it fits into a small packet.
     Small,
     /// At least one full-size packet.
@@ -22,40 +26,27 @@ pub(crate) enum ProbeSize {
 
 /// What a node sends with each probe, and in each response to one.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Report {
+pub struct Report {
     /// Its clock at the moment of sending.
-    pub(crate) wall: Timestamp,
-    pub(crate) vitals: Vitals,
-    pub(crate) has_controller: bool,
+    pub wall: Timestamp,
+    /// Its measurements.
+    pub vitals: Vitals,
+    /// It reaches a controller.
+    pub has_controller: bool,
     /// It has been unable to apply metadata for so long that it is unready.
-    pub(crate) is_superseded: bool,
+    pub is_superseded: bool,
     /// The last metadata entry that it has applied.
-    pub(crate) index: u64,
+    pub index: u64,
     /// The brokers that are fenced or degraded as of that entry.
-    pub(crate) sidelined: Vec<BrokerId>,
+    pub sidelined: Vec<BrokerId>,
     /// Its worst findings.
-    pub(crate) findings: Vec<NodeFinding>,
-}
-
-/// A finding with the node that it is about.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct NodeFinding {
-    /// The node.
-    pub node: BrokerId,
-    /// The name of the check, which may be one of a later release.
-    pub check: String,
-    /// Whether clients are affected now.
-    pub is_fault: bool,
-    /// A sentence without a full stop.
-    pub what: String,
-    /// What the operator can do, likewise.
-    pub remedy: String,
+    pub findings: Vec<NodeFinding>,
 }
 
 impl Report {
     /// The fields `HealthReport` and `Padding` of a PeerHello.
-    pub(crate) fn into_fields(mut self, size: ProbeSize) -> (Option<Bytes>, Option<Bytes>) {
+    #[must_use]
+    pub fn into_fields(mut self, size: ProbeSize) -> (Option<Bytes>, Option<Bytes>) {
         if size == ProbeSize::Small {
             self.findings.clear();
         }
@@ -82,7 +73,9 @@ impl Report {
         out
     }
 
-    pub(crate) fn decode(mut bytes: &[u8]) -> Option<Self> {
+    /// Reads the field `HealthReport`. `None` if it is truncated.
+    #[must_use]
+    pub fn decode(mut bytes: &[u8]) -> Option<Self> {
         let bytes = &mut bytes;
         let span = |bytes: &mut &[u8]| bytes.try_get_u64().ok().map(Span::from_nanos);
         let mut report = Self {
@@ -109,7 +102,8 @@ impl Report {
 
 impl NodeFinding {
     /// The field `ClusterFindings` of a DescribeHealth response.
-    pub(crate) fn encode_all(findings: &[Self]) -> Bytes {
+    #[must_use]
+    pub fn encode_all(findings: &[Self]) -> Bytes {
         let mut out = Vec::new();
         put_list(&mut out, findings, Self::put);
         out.into()
