@@ -1,11 +1,11 @@
 //! Finds what is wrong with a cluster: what its brokers report of themselves, and what its metadata shows.
 
 use base::Span;
-use broker::health::NodeFinding;
 use client::core::{PartitionMetadata, Target};
 use client::{
     Admin, CallError, ClusterDescription, ErrorCode, QuorumDescription, TopicDescription, Transport,
 };
+use cluster::health::NodeFinding;
 use cluster::tier::{CheckAge, Coverage};
 use std::collections::{BTreeMap, BTreeSet};
 use wire::describe_health::{DescribeHealthRequest, DescribeHealthResponse, DescribedFinding};

@@ -2,9 +2,9 @@
 //! may have the last intact copy of tiered records.
 
 use crate::health::{Finding, Report, ask};
-use broker::health::Check;
 use client::core::Target;
 use client::{Admin, AdminError};
+use cluster::health::Check;
 
 /// What a broker says of its former replicas.
 #[derive(Clone, Debug)]

@@ -7,10 +7,11 @@ use crate::tasks::Boxed;
 use crate::{Access, Cluster, Console, IngestRequest, Method, Origin, Request, Response};
 use admin::Gateway;
 use base::{BrokerId, Now, Span};
-use broker::health::NodeFinding;
-use broker::{Caller, Operation, ResourceType};
+use broker::Caller;
 use cluster::Image;
+use cluster::acl::{Operation, ResourceType};
 use cluster::config::TopicConfig;
+use cluster::health::NodeFinding;
 use std::sync::Arc;
 
 /// A [`Console`] that sends its requests through the gateway of a node.

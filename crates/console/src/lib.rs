@@ -31,7 +31,8 @@ use api::{
     brokers, drain, groups, logs, mirrors, moves, overview, records, rules, series, sql_jobs, topics, who_can,
 };
 use base::{Instant, Span};
-use broker::{CLUSTER_NAME, Caller, Operation, Principal, ResourceType};
+use broker::{Caller, Principal};
+use cluster::acl::{CLUSTER_NAME, Operation, ResourceType};
 use http::addresses::Route;
 use http::problem::Problem;
 use http::query::Query;

@@ -2,11 +2,12 @@
 
 use admin::GatewayFailure;
 use base::{BrokerId, Now, Span};
-use broker::health::NodeFinding;
-use broker::{Caller, Operation, ResourceType};
+use broker::Caller;
 use client::Transport;
 use cluster::Image;
+use cluster::acl::{Operation, ResourceType};
 use cluster::config::TopicConfig;
+use cluster::health::NodeFinding;
 use std::future::Future;
 use std::sync::Arc;
 

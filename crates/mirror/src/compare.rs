@@ -8,13 +8,14 @@ use crate::link::{Link, SourceTopics};
 use crate::node::Node;
 use crate::{promotion, source};
 use base::{EndOffset, PartitionIndex, TopicId, planted};
-use broker::{AWAITS_STORE, Compared, LinkNote, View};
+use broker::{AWAITS_STORE, View};
 use client::TopicPartition;
 use cluster::Topic;
-use cluster::config::{Cleanup, Overrides, ResourceKind};
 use cluster::config::{
-    MIRROR_COMPARING, MIRROR_LINK_KEY, MIRROR_SOURCE_KEY, MIRROR_STATE_KEY, MIRROR_STOPPED,
+    Cleanup, MIRROR_COMPARING, MIRROR_LINK_KEY, MIRROR_SOURCE_KEY, MIRROR_STATE_KEY, MIRROR_STOPPED,
+    Overrides, ResourceKind,
 };
+use cluster::mirror_link::{Compared, LinkNote};
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::sync::Arc;

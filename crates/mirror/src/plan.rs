@@ -4,11 +4,12 @@ use crate::copier;
 use crate::link::{Link, SourceTopics};
 use crate::node::Node;
 use base::PartitionIndex;
-use broker::{CopyState, View};
+use broker::View;
 use client::TopicPartition;
 use cluster::config::{
     MIRROR_LINK_KEY, MIRROR_SOURCE_ID_KEY, MIRROR_SOURCE_KEY, Mirroring, Overrides, ResourceKind,
 };
+use cluster::mirror_link::CopyState;
 use cluster::{Resource, Topic};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -15,13 +15,14 @@ use crate::node::{Node, is_in_charge};
 use crate::offsets::{self, Offsets};
 use crate::{groups, plan, topics};
 use base::planted;
-use broker::{LinkNote, View};
+use broker::View;
 use client::{OffsetSpec, TopicDescription};
 use cluster::Topic;
 use cluster::config::{
     MIRROR_RESUMING_SOURCE, MIRROR_SOURCE_KEY, MIRROR_SOURCE_STOPPED, MIRROR_STATE_KEY,
     MIRROR_STOPPING_SOURCE, StopFence,
 };
+use cluster::mirror_link::LinkNote;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;

@@ -7,8 +7,8 @@ use crate::node::{Node, TIMEOUT, is_in_charge};
 use crate::offsets::{self, Offsets};
 use crate::origins::{Origins, SourceLinks, source_links};
 use crate::restored;
+use broker::View;
 use broker::loggers::MIRRORS;
-use broker::{LinkNote, View};
 use client::Transport as _;
 use client::core::Target;
 use client::{ErrorCode, OffsetSpec, TopicDescription};
@@ -17,6 +17,7 @@ use cluster::config::{
     MIRROR_PROMOTED_KEY, MIRROR_SOURCE_ID_KEY, MIRROR_SOURCE_KEY, MIRROR_TRIMMED_KEY, Mirroring, Overrides,
     ResourceKind,
 };
+use cluster::mirror_link::LinkNote;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;

@@ -5,10 +5,10 @@ use super::leaders::{self, Part};
 use super::risks::{self, Incidents};
 use super::{Position, shares};
 use base::{Instant, Span, Timestamp, TopicId};
-use broker::health::Finding;
 use broker::{GroupCensus, View};
 use client::{Admin, Transport};
 use cluster::config::{Mirroring, TopicConfig};
+use cluster::health::Finding;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 

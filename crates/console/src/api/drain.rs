@@ -11,8 +11,8 @@ use crate::node::Cluster;
 use crate::session::Session;
 use admin::reassignment::{self, Layout, Plan, is_cordoned};
 use base::BrokerId;
-use broker::{CLUSTER_NAME, Operation, ResourceType};
 use cluster::Image;
+use cluster::acl::{CLUSTER_NAME, Operation, ResourceType};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 

@@ -12,7 +12,7 @@ use crate::state::load::Load;
 use admin::reassignment::{self, Layout, Move, Options, Plan};
 use admin::throttle::Throttle;
 use base::{BrokerId, Span};
-use broker::{CLUSTER_NAME, Operation, ResourceType};
+use cluster::acl::{CLUSTER_NAME, Operation, ResourceType};
 use cluster::config::{FOLLOWER_THROTTLED_KEY, ResourceKind};
 use cluster::{Image, PartitionState, Topic};
 use serde::{Deserialize, Serialize};

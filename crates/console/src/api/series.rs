@@ -6,7 +6,7 @@ use crate::node::Cluster;
 use crate::session::Session;
 use crate::state::history::{KEPT_FOR, Samples, merge};
 use base::BrokerId;
-use broker::{CLUSTER_NAME, Operation, ResourceType};
+use cluster::acl::{CLUSTER_NAME, Operation, ResourceType};
 use serde_json::{Value, json};
 use std::collections::VecDeque;
 

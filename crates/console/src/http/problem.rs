@@ -2,8 +2,9 @@
 
 use admin::offset_reset::ResetError;
 use admin::reassignment::PlanError;
-use broker::{Caller, GatewayError, Operation, ResourceType};
+use broker::{Caller, GatewayError};
 use client::{AdminError, CallError};
+use cluster::acl::{Operation, ResourceType};
 use serde_json::{Value, json};
 use wire::ErrorCode;
 

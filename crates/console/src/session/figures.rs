@@ -10,7 +10,8 @@ use crate::state::figures::Figures;
 use crate::state::groups::Groups;
 use crate::state::load::Load;
 use base::{Instant, Span};
-use broker::{CLUSTER_NAME, Caller, Operation, ResourceType};
+use broker::Caller;
+use cluster::acl::{CLUSTER_NAME, Operation, ResourceType};
 use std::sync::Arc;
 
 /// For how long figures are used: for each partition and each committed offset, at least, and at most.

@@ -7,7 +7,6 @@ mod torn;
 use super::{Compared, LOOK_EVERY, MirrorError, Outcome, link};
 use crate::topics::{BOTH_EMPTY, PROMOTED};
 use base::{EndOffset, LeaderEpoch, PartitionIndex};
-use broker::LinkNote;
 use client::{
     Admin, AdminError, AlterOp, ConfigResource, ConsumerRecord, ErrorCode, Header, NewTopic, ProducerRecord,
     Seek, TopicPartition,
@@ -17,6 +16,7 @@ use cluster::config::{
     Cut, MIRROR_COMPARING, MIRROR_CUTS_KEY, MIRROR_LINK_KEY, MIRROR_NOT_A_COPY, MIRROR_STATE_KEY,
     MIRROR_STOPPED,
 };
+use cluster::mirror_link::LinkNote;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;

@@ -8,7 +8,7 @@ mod verify;
 
 pub use crate::configs::{Rejected, TOPICS_MAX, altered, rejected, restored_settings};
 pub use crate::copier::{PLACEHOLDER_PRODUCER, placeholder};
-pub use broker::CopyState;
+pub use cluster::mirror_link::CopyState;
 pub use failback::{Failback, Found, Step};
 pub use state::{Compared, LinkState, MirrorTopic, Status, Totals};
 pub use target::{is_copy, link, links, status};

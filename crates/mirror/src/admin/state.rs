@@ -3,10 +3,10 @@
 use super::{MirrorError, Outcome};
 use crate::plan::CONNECTING;
 use crate::topics::{PROMOTED, settings_of};
-use broker::{CopyState, LinkNote};
 use cluster::config::{
     MIRROR_LINK_KEY, MIRROR_PAUSED, MIRROR_SKIPPED_KEY, MIRROR_STATE_KEY, Mirroring, Overrides, items,
 };
+use cluster::mirror_link::{CopyState, LinkNote};
 use std::collections::{BTreeMap, BTreeSet};
 use wire::describe_mirror_links::DescribedMirrorLink;
 

@@ -8,9 +8,10 @@ use crate::session::Session;
 use crate::state::schemas::Schemas;
 use admin::lag::fetch_request;
 use base::{BrokerId, PartitionIndex, Span};
-use broker::{Operation, ResourceType, Target};
+use broker::Target;
 use bytes::Bytes;
 use cluster::Topic;
+use cluster::acl::{Operation, ResourceType};
 use wire::fetch::{AbortedTransaction, FetchRequest};
 use wire::{ErrorCode, Records};
 

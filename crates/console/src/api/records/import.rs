@@ -9,7 +9,7 @@ use crate::node::Cluster;
 use crate::session::Session;
 use crate::state::schemas::Found;
 use base::PartitionIndex;
-use broker::{Operation, ResourceType};
+use cluster::acl::{Operation, ResourceType};
 use formats::files::{FileRecord, RecordFile};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, HashMap};

@@ -14,8 +14,8 @@ use crate::state::load::{LATEST, Offsets};
 use crate::state::schemas::Schemas;
 use crate::tasks;
 use base::Span;
-use broker::{Operation, ResourceType};
 use cluster::Topic;
+use cluster::acl::{Operation, ResourceType};
 use serde_json::{Map, json};
 use std::sync::Arc;
 

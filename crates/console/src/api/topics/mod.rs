@@ -17,7 +17,7 @@ use crate::state::facts::{Facts, Faults, TopicFacts};
 use crate::state::figures::Figures;
 use crate::state::load::{EARLIEST, LATEST, Load, Rate, number};
 use crate::state::written::Position;
-use broker::{Operation, ResourceType};
+use cluster::acl::{Operation, ResourceType};
 use cluster::{PartitionState, Topic};
 use serde_json::{Value, json};
 use std::sync::Arc;
