@@ -8,8 +8,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 /// The top-level modules, lowest layer first. A module imports its own layer and those below.
-const LAYERS: [&[&str]; 6] =
-    [&["node"], &["peer", "protocol", "session"], &["runtime"], OWNERS, &["api"], &["boot", "founding"]];
+const LAYERS: [&[&str]; 11] = [
+    &["security"],
+    &["monitoring", "schema_check"],
+    &["directories", "limits", "raft_store"],
+    &["node"],
+    &["job"],
+    &["owner"],
+    &["peer", "protocol", "session"],
+    &["runtime"],
+    OWNERS,
+    &["api"],
+    &["boot"],
+];
 /// Any module that is not listed is an owner. Owners do not import each other.
 const OWNERS: &[&str] = &[];
 /// The files in the largest cycle of each crate that has one. These numbers may only shrink.
@@ -26,8 +37,7 @@ const CYCLES: &[(&str, usize)] = &[
     ("formats", 3),
     ("kernels", 2),
     ("mirror", 12),
-    ("replica", 11),
-    ("seglog", 13),
+    ("seglog", 2),
     ("server", 4),
     ("sim", 24),
     ("sql", 2),
