@@ -5,10 +5,9 @@
 mod store;
 
 use crate::{
-    Boot, Booted, ConnId, Effects, EncodedFrame, Founding, Fragment, Input, Job, LinkId, OpenedDirectory,
-    Owner, open,
+    Boot, Booted, ConnId, Dial, Effects, EncodedFrame, Founding, Fragment, Input, Job, LinkFailure, LinkId,
+    OpenedDirectory, Owner, open,
 };
-use crate::{Dial, LinkFailure};
 use base::{Instant, Now, Span, Timestamp};
 use bytes::{Bytes, BytesMut};
 use cluster::Endpoint;

@@ -17,10 +17,9 @@ use cluster::config::{
 };
 use cluster::controller::{NewTopic, OTTLA_VERSION, TRANSACTION_VERSION};
 use cluster::{
-    AUDIT_TOPIC, Image, OFFSETS_TOPIC, PartitionState, SCHEMAS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC,
-    Topic,
+    AUDIT_TOPIC, Endpoint, Image, OFFSETS_TOPIC, PartitionState, Registration, SCHEMAS_TOPIC,
+    SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, Topic,
 };
-use cluster::{Endpoint, Registration};
 use coordinator::transaction::TransactionVersion;
 use replica::Replica;
 use rpds::RedBlackTreeMapSync;

@@ -5,8 +5,7 @@
 //! carries out the effects; the simulator is another shell.
 
 use super::Owner;
-use super::mail::StorageMail;
-use super::mail::{Addressed, Mail, ReactorMail, ReplicationMail};
+use super::mail::{Addressed, Mail, ReactorMail, ReplicationMail, StorageMail};
 use crate::job::{Job, JobDone};
 use crate::node::request::{ConnId, EncodedFrame, Malformed, Token};
 use base::{Instant, Now};

@@ -5,8 +5,7 @@
 use super::partitions::{Key, Remaining};
 use super::{FULL_RETRY, Storage, partitions};
 use crate::job::Fate;
-use crate::monitoring::health::shell_word;
-use crate::monitoring::health::{Check, Finding};
+use crate::monitoring::health::{Check, Finding, shell_word};
 use crate::node::view::{Replicas, ViewChanges};
 use crate::owner::Owner;
 use crate::owner::effects::{Effects, Level};

@@ -7,8 +7,7 @@ use crate::monitoring::health::{Check, Finding};
 use crate::owner::effects::{Effects, Level};
 use base::{BrokerId, Instant, Now, Span, hit};
 use cluster::config::{Cause, Demotion, producer_ids_max};
-use cluster::health::NodeFinding;
-use cluster::health::{PAUSES_MIN, STALLED_FLUSH};
+use cluster::health::{NodeFinding, PAUSES_MIN, STALLED_FLUSH};
 use replica::FlushTimes;
 use std::sync::atomic::Ordering;
 

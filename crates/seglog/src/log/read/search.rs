@@ -2,8 +2,7 @@
 
 use crate::log::{Log, ReadError};
 use crate::record_codec::{RecordCodec, plain_records};
-use crate::scan::is_untimed;
-use crate::scan::{HeaderScan, LocatedBatch, ScanError};
+use crate::scan::{HeaderScan, LocatedBatch, ScanError, is_untimed};
 use crate::segment::{Segment, read_records};
 use base::{EndOffset, LastOffset, LeaderEpoch, Timestamp};
 use wire::record::{Batch, BatchHeader, Records, TimestampType};
