@@ -4,8 +4,7 @@
 //! repeated when the step is done.
 
 use super::leaders::partition_rates;
-use super::partitions::min_isr_of;
-use super::settings::Settings;
+use super::settings::{Settings, min_isr_of};
 use super::{Reply, VolatileState};
 use crate::health::Demotions;
 use crate::image::{Image, Topic};

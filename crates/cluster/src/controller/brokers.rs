@@ -8,7 +8,7 @@ use crate::{LEVEL_17, PREVIOUS_LEVEL};
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
-use base::{BrokerId, ProducerId, Timestamp};
+use base::{BrokerId, ProducerId, Timestamp, planted};
 use wire::ErrorCode;
 
 /// The feature that switches consumer groups of KIP-848 on.
@@ -146,4 +146,18 @@ fn unverified(soft: &VolatileState, broker: &Registration) -> Option<String> {
     Some(format!(
         "Broker {id} has not authenticated to broker {other} over inter.broker.listener.name, which replication uses from this level on. Its log has the cause."
     ))
+}
+
+/// The registration that a request belongs to. Requests of an earlier broker epoch are refused (E9).
+pub(super) fn registration_in_epoch(image: &Image, id: BrokerId, epoch: i64) -> Outcome<&Registration> {
+    image
+        .broker(id)
+        .map(|broker| &**broker)
+        .filter(|broker| broker.epoch == epoch || planted!(E9))
+        .ok_or_else(|| {
+            Refusal::new(
+                ErrorCode::StaleBrokerEpoch,
+                format!("Broker {id} has no registration with epoch {epoch}: it must register again."),
+            )
+        })
 }

@@ -2,7 +2,7 @@
 //! reassignment can leave a demoted broker as the leader while a better replica is in sync.
 
 use super::VolatileState;
-use super::partitions::min_isr_of;
+use super::settings::min_isr_of;
 use crate::config::{DEGRADED_KEY, DEMOTED_KEY, ResourceKind, affects_elections};
 use crate::health::Demotions;
 use crate::image::{Delta, Image};

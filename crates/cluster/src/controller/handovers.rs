@@ -4,7 +4,7 @@
 //! that is fenced, out of sync or diagnosed as degraded is replaced at once.
 
 use super::VolatileState;
-use super::partitions::min_isr_of;
+use super::settings::min_isr_of;
 use crate::health::Demotions;
 use crate::image::{Delta, Image};
 use crate::record::Record;

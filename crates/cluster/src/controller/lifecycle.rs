@@ -4,10 +4,9 @@
 //! (KAFKA-13959): on a busy log it would never reach the latest entry. It then has to send heartbeats within
 //! `broker.session.timeout.ms`. A new controller starts a new session for every broker.
 
+use super::brokers::registration_in_epoch;
 use super::partitions::{self, SurvivingData};
-use super::{
-    OTTLA_VERSION, Outcome, Refusal, Reply, VolatileState, demotion, moves, next_broker_epoch, suspension,
-};
+use super::{OTTLA_VERSION, Refusal, Reply, VolatileState, demotion, moves, next_broker_epoch, suspension};
 use crate::config::{RegisteredSettings, ResourceKind, is_marked_for_removal};
 use crate::image::Image;
 use crate::load::Load;
@@ -161,7 +160,7 @@ pub(super) fn heartbeat(
     heartbeat: Heartbeat,
     records: &mut Vec<Record>,
 ) -> Reply {
-    let broker = match known(image, heartbeat.broker, heartbeat.epoch) {
+    let broker = match registration_in_epoch(image, heartbeat.broker, heartbeat.epoch) {
         Ok(broker) => broker,
         Err(refusal) => return Reply::Done(Err(refusal)),
     };
@@ -231,18 +230,4 @@ fn is_removable(image: &Image, id: BrokerId) -> bool {
     let set = image.overrides(ResourceKind::Broker, &format!("{id}"));
     let mut partitions = image.topics().flat_map(|topic| &topic.partitions);
     set.is_some_and(|set| is_marked_for_removal(set)) && !partitions.any(|state| state.is_on(id))
-}
-
-/// The registration that a request belongs to. Requests of an earlier broker epoch are refused (E9).
-pub(super) fn known(image: &Image, id: BrokerId, epoch: i64) -> Outcome<&Registration> {
-    image
-        .broker(id)
-        .map(|broker| &**broker)
-        .filter(|broker| broker.epoch == epoch || planted!(E9))
-        .ok_or_else(|| {
-            Refusal::new(
-                ErrorCode::StaleBrokerEpoch,
-                format!("Broker {id} has no registration with epoch {epoch}: it must register again."),
-            )
-        })
 }

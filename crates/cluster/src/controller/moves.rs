@@ -1,6 +1,6 @@
 //! Reassignments, elections and removals of brokers on request.
 
-use super::partitions::min_isr_of;
+use super::settings::min_isr_of;
 use super::topics::check_assignment;
 use super::{Outcome, Refusal, Reply, VolatileState, partitions};
 use crate::config::{CORDON_KEY, DEGRADED_KEY, DEMOTED_KEY, REMOVAL_KEY, ResourceKind};

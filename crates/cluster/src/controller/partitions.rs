@@ -1,7 +1,8 @@
 //! Changes of partitions: requests of their leaders, and brokers that are fenced, restarted or unfenced.
 
-use super::settings::{Settings, TopicSettings};
-use super::{Outcome, Refusal, Reply, VolatileState, demotion, lifecycle};
+use super::brokers::registration_in_epoch;
+use super::settings::{Settings, TopicSettings, min_isr_of};
+use super::{Outcome, Refusal, Reply, VolatileState, demotion};
 use crate::image::{Delta, Image, Topic};
 use crate::partition::{IsrChange, IsrChangeError, PartitionState};
 use crate::record::Record;
@@ -78,7 +79,7 @@ fn each<T>(
     records: &mut Vec<Record>,
     decide: impl Fn(&Image, &T) -> Outcome<(TopicId, PartitionIndex, PartitionState)>,
 ) -> Outcome<Vec<Outcome<PartitionState>>> {
-    lifecycle::known(image, broker, epoch)?;
+    registration_in_epoch(image, broker, epoch)?;
     let mut image = image.clone();
     let mut one = |wanted: &T| {
         let (topic, index, state) = decide(&image, wanted)?;
@@ -244,13 +245,4 @@ fn change(
             records.extend(next.map(|state| Record::Partition { topic: topic.id, index, state }));
         }
     }
-}
-
-pub(super) fn min_isr_of(
-    image: &Image,
-    soft: &VolatileState,
-    topic: &Topic,
-    state: &PartitionState,
-) -> usize {
-    Settings::new(image, soft).topic(topic).min_isr(state)
 }

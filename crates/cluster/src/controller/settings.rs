@@ -117,3 +117,19 @@ impl TopicSettings<'_> {
         state.replicas.iter().all(|id| self.all.of_broker(*id, &holds))
     }
 }
+
+/// The `min.insync.replicas` that applies to a partition.
+pub(super) fn min_isr_of(
+    image: &Image,
+    soft: &VolatileState,
+    topic: &Topic,
+    state: &PartitionState,
+) -> usize {
+    Settings::new(image, soft).topic(topic).min_isr(state)
+}
+
+/// The settings of any broker, because a dedicated controller has none for logs.
+pub(super) fn with_layers<T>(image: &Image, soft: &VolatileState, read: impl Fn(&Layers<'_>) -> T) -> T {
+    let of_broker = image.of_brokers(&read).next().map(|(_, value)| value);
+    of_broker.unwrap_or_else(|| image.with_layers(soft.node.unwrap_or(BrokerId(-1)), &soft.fixed, read))
+}

@@ -1,6 +1,6 @@
 //! Suspends purges whenever the metadata may be from a snapshot that precedes the restore of a deleted topic.
 
-use super::tiers::with_layers;
+use super::settings::with_layers;
 use super::{Outcome, Refusal, VolatileState};
 use crate::config::{PURGE_SUSPENDED_KEY, ResourceKind, is_purge_suspended, suspends_purges_on_start};
 use crate::image::Image;

@@ -1,6 +1,8 @@
 //! The life cycle of tiers, and the commits of their leaders.
 
-use super::{Outcome, Refusal, VolatileState, lifecycle, suspension};
+use super::brokers::registration_in_epoch;
+use super::settings::with_layers;
+use super::{Outcome, Refusal, VolatileState, suspension};
 use crate::config::{
     Cut, EPOCH_MARGIN, MIRROR_LINK_KEY, Mirroring, Overrides, REMOTE_URL_KEY, ResourceKind, TIERING_KEY,
     TopicConfig, check_disabling, check_tier_compaction, check_tiering, is_purge_suspended,
@@ -60,16 +62,6 @@ pub(super) fn configure(
         (None, _) => return Ok(None),
     };
     Ok(Some(Record::Tier(TierRecord::Tier(tier))))
-}
-
-/// The settings of any broker, because a dedicated controller has none for logs.
-pub(super) fn with_layers<T>(
-    image: &Image,
-    soft: &VolatileState,
-    read: impl Fn(&crate::config::Layers<'_>) -> T,
-) -> T {
-    let of_broker = image.of_brokers(&read).next().map(|(_, value)| value);
-    of_broker.unwrap_or_else(|| image.with_layers(soft.node.unwrap_or(BrokerId(-1)), &soft.fixed, read))
 }
 
 fn retired(image: &Image, soft: &VolatileState, settings: &Overrides) -> Phase {
@@ -202,7 +194,7 @@ pub(super) fn alter(
     changes: &[TierChange],
     records: &mut Vec<Record>,
 ) -> Outcome<()> {
-    lifecycle::known(image, broker, epoch)?;
+    registration_in_epoch(image, broker, epoch)?;
     let is_suspended = with_layers(image, soft, is_purge_suspended) || suspension::is_due(image, soft);
     let mut image = image.clone();
     for change in changes {

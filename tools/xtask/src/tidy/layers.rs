@@ -30,7 +30,7 @@ const CYCLES: &[(&str, usize)] = &[
     ("broker", 5),
     ("cli", 11),
     ("client", 7),
-    ("cluster", 10),
+    ("cluster", 3),
     ("codec", 2),
     ("console", 2),
     ("dataflow", 2),
