@@ -40,6 +40,7 @@ use base::{Instant, Now, hit};
 use bytes::Bytes;
 use cluster::controller::Command;
 use connection::{Arrival, Connection};
+use produce::Resumption;
 use replica::Validator;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -60,12 +61,12 @@ pub struct Reactor {
     pub(crate) shared: Arc<Shared>,
     connections: BTreeMap<ConnId, Connection>,
     pub(crate) produces: produce::delayed::DelayedProduces,
-    verifying: produce::verification::AwaitingVerification,
+    parked_produces: produce::ParkedProduces,
     fetches: fetch::Fetches,
     delete_records: trim::DeleteRecordsPurgatory,
     searches: list_offsets::Searches,
     awaiting_flushes: awaiting_flushes::AwaitingFlushes,
-    turns: produce::new_producers::Turns,
+    turns: produce::Turns,
     awaiting_leaders: awaiting_leaders::AwaitingLeaders,
     logins: login::Logins,
     muted: throttle::Muted,
@@ -119,12 +120,12 @@ impl Reactor {
             shared,
             connections: BTreeMap::new(),
             produces: produce::delayed::DelayedProduces::default(),
-            verifying: produce::verification::AwaitingVerification::default(),
+            parked_produces: produce::ParkedProduces::default(),
             fetches: fetch::Fetches::new(sessions),
             delete_records: trim::DeleteRecordsPurgatory::default(),
             searches: list_offsets::Searches::default(),
             awaiting_flushes: awaiting_flushes::AwaitingFlushes::default(),
-            turns: produce::new_producers::Turns::new(),
+            turns: produce::Turns::new(),
             awaiting_leaders: awaiting_leaders::AwaitingLeaders::default(),
             logins: login::Logins::default(),
             muted: throttle::Muted::default(),
@@ -181,7 +182,7 @@ impl Reactor {
                 self.fetch_readable(now, ticket, (part, bytes), fx)
             }
             Input::Mail(Mail::PartitionsAdded { ticket, codes }) => {
-                self.partitions_added(ticket, &codes, now, fx)
+                self.resume_produce(ticket, Resumption::Transaction { codes: &codes }, now, fx);
             }
             Input::Mail(_) => fx.fatal = Some("a reactor was sent a request for another owner".into()),
             Input::JobDone(done) => self.job_done(now, done, fx),
@@ -439,9 +440,9 @@ impl Reactor {
             }
             ReactorMail::Disconnect { token, reason } => self.refuse(token.conn, &reason, fx),
             ReactorMail::DisconnectClients => self.disconnect_clients(fx),
-            ReactorMail::SchemasFound { ticket } => self.handle_again(ticket, now, fx),
+            ReactorMail::SchemasFound { ticket } => self.resume_produce(ticket, Resumption::Checks, now, fx),
             ReactorMail::DeadLettersWritten { ticket, is_written } => {
-                self.dead_letters_written(ticket, is_written, now, fx);
+                self.resume_produce(ticket, Resumption::DeadLetters { is_written }, now, fx);
             }
             ReactorMail::Run(request) => self.local_request(now, request, fx),
         }
@@ -544,7 +545,7 @@ impl Reactor {
     fn remove_connection(&mut self, conn: ConnId, fx: &mut Effects) -> Option<Connection> {
         self.fetches_closed(conn);
         self.muted.remove(conn);
-        self.verifying.closed(conn);
+        self.parked_produces.closed(conn);
         let connection = self.connections.remove(&conn)?;
         if connection.has_share_session {
             fx.send(GroupsMail::ConnectionClosed { reactor: self.id, conn });

@@ -1,137 +1,35 @@
 //! Appends the records of a Produce request, once its schemas and its transaction are verified.
 
+use super::PendingProduce;
 use super::delayed::{DelayedProduce, Part};
 use super::schema_checks::SchemaVerdicts;
-use super::verification::{Unverified, UnverifiedPartition, VerificationResults};
+use super::verification::VerificationResults;
 use crate::limits::Limit;
 use crate::node::request::{EncodedFrame, RawRequest, Validations};
 use crate::owner::effects::Effects;
-use crate::owner::mail::AddOrVerify;
 use crate::protocol::produce::{ADDS_PARTITIONS, Produce, accepted, failed, refusal_of, refused};
-use crate::protocol::{Access, Malformed, decode, throttle_millis};
+use crate::protocol::{Access, throttle_millis};
 use crate::reactor::Reactor;
 use base::{Now, PartitionIndex, Span};
 use bytes::Bytes;
 use cluster::{AUDIT_TOPIC, IDEMPOTENCY_KEYS_TOPIC, Topic};
-use coordinator::Producer;
 use replica::{Acks, ProduceParams, Verification};
 use std::sync::Arc;
 use wire::produce::{
-    PartitionProduceData, PartitionProduceResponse, ProduceRequest, ProduceResponse, TopicProduceData,
-    TopicProduceResponse,
+    PartitionProduceData, PartitionProduceResponse, ProduceResponse, TopicProduceData, TopicProduceResponse,
 };
-use wire::record::BatchHeader;
 use wire::{ErrorCode, Records};
 
-/// Continues a request whose dead letters are stored. If they could not be, the client has to send it again.
-pub(in crate::reactor) fn resume_after_dead_letters(
+/// Appends the records of a request. `verified` has the result of the verification for the partitions that needed one, or
+/// the error for the whole request.
+pub(super) fn append_records(
     reactor: &mut Reactor,
-    raw: RawRequest,
-    (verdicts, is_written): (SchemaVerdicts, bool),
-    now: Now,
-    fx: &mut Effects,
-) -> Result<(), Malformed> {
-    let request = decode::<Produce>(&raw)?;
-    if is_written {
-        return verify(reactor, raw, request, verdicts, now, fx);
-    }
-    append_records(reactor, raw, request, (Some(Err(ErrorCode::RequestTimedOut)), verdicts), now, fx)
-}
-
-/// Has the transaction verified if there is one, and appends the records.
-pub(crate) fn verify(
-    reactor: &mut Reactor,
-    raw: RawRequest,
-    request: ProduceRequest,
+    PendingProduce { mut raw, request }: PendingProduce,
     verdicts: SchemaVerdicts,
+    verified: Result<&VerificationResults, ErrorCode>,
     now: Now,
     fx: &mut Effects,
-) -> Result<(), Malformed> {
-    match transaction(reactor, &raw, &request) {
-        Ok(None) => append_records(reactor, raw, request, (None, verdicts), now, fx),
-        Ok(Some(first)) => {
-            reactor.verify_transaction(raw, Unverified { verdicts, ..first }, fx);
-            Ok(())
-        }
-        Err(code) => append_records(reactor, raw, request, (Some(Err(code)), verdicts), now, fx),
-    }
-}
-
-/// The partitions that the transaction coordinator has to verify first: those without earlier records of the
-/// transaction.
-fn transaction(
-    reactor: &Reactor,
-    raw: &RawRequest,
-    request: &ProduceRequest,
-) -> Result<Option<Unverified>, ErrorCode> {
-    let access = Access::of::<Produce>(&reactor.view, &raw.caller);
-    if let Some(id) = &request.transactional_id {
-        access.transactional_id(id)?;
-    }
-    let mut producer = None;
-    let mut partitions = Vec::new();
-    for data in &request.topic_data {
-        let topic = access.find_topic(&data.name, data.topic_id);
-        for part in &data.partition_data {
-            let Some(Records::Bytes(records)) = &part.records else { continue };
-            // Invalid batches are refused later, with their partition.
-            let Ok(header) = BatchHeader::decode(records) else { continue };
-            if !header.attributes.is_transactional() {
-                continue;
-            }
-            let own = Producer::new(header.producer_id, header.producer_epoch);
-            if request.transactional_id.is_none() {
-                return Err(ErrorCode::TransactionalIdAuthorizationFailed);
-            }
-            if *producer.get_or_insert(own) != own {
-                return Err(ErrorCode::InvalidProducerIdMapping);
-            }
-            let Ok(topic) = topic else { continue };
-            let replica = reactor.view.replica(topic.id, PartitionIndex(part.index));
-            if let Some(guard) = replica
-                .and_then(|replica| replica.start_verification(own.id, own.epoch, header.base_sequence))
-            {
-                partitions.push(UnverifiedPartition {
-                    topic: topic.id,
-                    name: topic.name.clone(),
-                    index: part.index,
-                    guard,
-                });
-            }
-        }
-    }
-    let Some((producer, id)) = producer.zip(request.transactional_id.as_ref()) else { return Ok(None) };
-    if partitions.is_empty() {
-        return Ok(None);
-    }
-    // For newer clients the broker adds the partition.
-    let what = if raw.head.version >= ADDS_PARTITIONS { AddOrVerify::Add } else { AddOrVerify::Verify };
-    let verdicts = SchemaVerdicts::default();
-    Ok(Some(Unverified { id: id.as_str().into(), producer, what, partitions, verdicts }))
-}
-
-/// Continues a request whose transaction has been verified.
-pub(in crate::reactor) fn resume(
-    reactor: &mut Reactor,
-    raw: RawRequest,
-    (replies, verdicts): (&VerificationResults, SchemaVerdicts),
-    now: Now,
-    fx: &mut Effects,
-) -> Result<(), Malformed> {
-    let request = decode::<Produce>(&raw)?;
-    append_records(reactor, raw, request, (Some(Ok(replies)), verdicts), now, fx)
-}
-
-/// Appends the records of a request. `answered` is the result of the verification, or the error for the whole request;
-/// `verdicts` is that of the checks against schemas.
-fn append_records(
-    reactor: &mut Reactor,
-    mut raw: RawRequest,
-    request: ProduceRequest,
-    (answered, verdicts): (Option<Result<&VerificationResults, ErrorCode>>, SchemaVerdicts),
-    now: Now,
-    fx: &mut Effects,
-) -> Result<(), Malformed> {
+) {
     let acks = match request.acks {
         0 => Ok(Acks::None),
         1 => Ok(Acks::Leader),
@@ -142,8 +40,8 @@ fn append_records(
     let ticket = reactor.produces.next_ticket();
     let view = reactor.view.clone();
     let access = Access::of::<Produce>(&view, &raw.caller);
-    let refused = answered.and_then(Result::err).or(acks.err());
-    let replies = answered.and_then(Result::ok);
+    let refused = verified.err().or(acks.err());
+    let replies = verified.ok();
     let version = raw.head.version;
     let throttle_time_ms = throttle_millis(reactor.throttle_produce(&raw));
     let is_node = raw.caller.node.is_some();
@@ -162,24 +60,17 @@ fn append_records(
     let raw = raw.without_body();
     let waiting = DelayedProduce { raw, response, parts, deadline: now.mono + timeout };
     reactor.delay_produce(ticket, waiting, fx);
-    Ok(())
 }
 
 /// With acks=0 there is no response; after an error the connection is closed, as in Kafka.
-fn without_ack(
-    reactor: &mut Reactor,
-    raw: &RawRequest,
-    response: &ProduceResponse,
-    fx: &mut Effects,
-) -> Result<(), Malformed> {
+fn without_ack(reactor: &mut Reactor, raw: &RawRequest, response: &ProduceResponse, fx: &mut Effects) {
     let failed = |part: &PartitionProduceResponse| part.error_code != 0;
     if response.responses.iter().flat_map(|topic| &topic.partition_responses).any(failed) {
         reactor.shared.counters.answered_produce(response);
         fx.close.push(raw.token.conn);
-        return Ok(());
+        return;
     }
     reactor.complete(raw.token, EncodedFrame::default(), fx);
-    Ok(())
 }
 
 /// The state while one request is handled.

@@ -3,7 +3,8 @@
 //! Such a request waits with all later ones of its connection, or that is closed. An error response would let the
 //! next batch overtake it, because a partition accepts any sequence number from an unknown producer.
 
-use super::schema_checks::SchemaVerdicts;
+use super::PendingProduce;
+use super::parked::Resumption;
 use crate::limits::Limit;
 use crate::node::request::RawRequest;
 use crate::owner::effects::Effects;
@@ -22,43 +23,53 @@ const WATCHED_FROM: usize = 5;
 /// The tickets of the requests that wait, by their turn. Bounded by the longest delay.
 pub(in crate::reactor) type Turns = BTreeSet<(Instant, u64)>;
 
+/// When a request may continue.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Admission {
+    Now,
+    At(Instant),
+    /// Never, because its connection is closed.
+    Disconnected,
+}
+
 impl Reactor {
-    /// Applies the limit of producer ids. Returns the request if it may continue, and `None` if it is delayed or its
-    /// connection is closed.
-    pub(crate) fn throttle_new_producer_ids(
+    /// Applies the limit of producer ids, once per request.
+    pub(super) fn throttle_new_producer_ids(
         &mut self,
-        mut raw: RawRequest,
-        request: &ProduceRequest,
+        PendingProduce { raw, request }: &mut PendingProduce,
         fx: &mut Effects,
-    ) -> Option<RawRequest> {
+    ) -> Admission {
         let is_exempt =
             core::mem::replace(&mut raw.checks.has_counted_producers, true) || raw.caller.node.is_some();
         if is_exempt || !self.shared.has_producers_over(WATCHED_FROM) {
-            return Some(raw);
+            return Admission::Now;
         }
-        let ids = self.new_producers(&raw, request);
+        let ids = self.new_producers(raw, request);
         if ids.is_empty() {
-            return Some(raw);
+            return Admission::Now;
         }
         // It may have been queued behind a request that was refused.
-        self.connections.get(&raw.token.conn)?;
-        let is_full = self.shared.has_producers_over(100);
-        match self.shared.producer_limit.admit(&raw.caller, &ids, is_full, self.now) {
-            Some(Span::ZERO) => return Some(raw),
-            Some(delay) => {
-                self.turns.insert((self.now + delay, self.verifying.keep(raw, SchemaVerdicts::default())));
-            }
-            None => self.refuse(raw.token.conn, "its client creates too many producer ids", fx),
+        if !self.connections.contains_key(&raw.token.conn) {
+            return Admission::Disconnected;
         }
+        let is_full = self.shared.has_producers_over(100);
+        let admission = match self.shared.producer_limit.admit(&raw.caller, &ids, is_full, self.now) {
+            Some(Span::ZERO) => return Admission::Now,
+            Some(delay) => Admission::At(self.now + delay),
+            None => {
+                self.refuse(raw.token.conn, "its client creates too many producer ids", fx);
+                Admission::Disconnected
+            }
+        };
         self.shared.limits.note(Limit::ProducerIds);
-        None
+        admission
     }
 
     pub(in crate::reactor) fn expire_turns(&mut self, now: Now, fx: &mut Effects) {
         while self.turns.first().is_some_and(|(at, _)| *at <= now.mono)
             && let Some((_, ticket)) = self.turns.pop_first()
         {
-            self.handle_again(ticket, now, fx);
+            self.resume_produce(ticket, Resumption::Checks, now, fx);
         }
     }
 

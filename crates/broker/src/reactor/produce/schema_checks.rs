@@ -3,6 +3,8 @@
 //! A request with a schema that this node does not know waits until the registry has returned it. If a topic has dead letters, a
 //! request also waits until the records that are not accepted are stored there; the others are then appended.
 
+use super::PendingProduce;
+use super::parked::Stage;
 use crate::node::request::RawRequest;
 use crate::owner::effects::Effects;
 use crate::owner::mail::{DeadLetters, SchemaLookup, SchemasMail};
@@ -21,11 +23,11 @@ use wire::{ErrorCode, Records};
 
 /// The result of the checks, by the places of topics and partitions in the request. Empty for most requests.
 #[derive(Debug, Default)]
-pub(crate) struct SchemaVerdicts {
+pub(super) struct SchemaVerdicts {
     /// Partitions that are refused.
-    pub(crate) refused: BTreeMap<(usize, usize), ProduceError>,
+    pub(super) refused: BTreeMap<(usize, usize), ProduceError>,
     /// The records to leave out, by their index in the batch.
-    pub(crate) dropped: BTreeMap<(usize, usize), Vec<i32>>,
+    pub(super) dropped: BTreeMap<(usize, usize), Vec<i32>>,
     /// The same records, to be stored as dead letters first.
     dead_letters: BTreeMap<String, Vec<DeadLetter>>,
 }
@@ -35,7 +37,7 @@ const NAMED_MAX: usize = 10;
 
 impl Reactor {
     /// Checks the records of a request. Returns the schemas that have to be looked up first, if there are any.
-    pub(crate) fn check_schemas(
+    pub(super) fn check_schemas(
         &self,
         request: &ProduceRequest,
         raw: &RawRequest,
@@ -74,42 +76,41 @@ impl Reactor {
             && Access::of::<Produce>(&self.view, caller).topic(&topic.name).is_ok()
     }
 
-    /// Has schemas looked up, and handles the request again after that.
-    pub(crate) fn look_up_schemas(
+    /// Parks a request until its schemas are looked up.
+    pub(super) fn look_up_schemas(
         &mut self,
-        mut raw: RawRequest,
+        mut produce: PendingProduce,
         schemas: BTreeSet<SchemaRef>,
         fx: &mut Effects,
     ) {
-        raw.checks.schemas.extend(&schemas);
+        let checks = &mut produce.raw.checks;
+        checks.schemas.extend(&schemas);
         // A job that has lacked schemas runs again.
-        raw.checks
-            .batches
-            .retain(|_, it| it.violations.as_ref().is_none_or(|found| found.missing.is_empty()));
-        let ticket = self.verifying.keep(raw, SchemaVerdicts::default());
+        checks.batches.retain(|_, it| it.violations.as_ref().is_none_or(|found| found.missing.is_empty()));
+        let ticket = self.parked_produces.park(produce, Stage::Checks);
         let lookup = SchemaLookup { from: self.id, ticket, schemas };
         fx.send(SchemasMail::Lookup(lookup));
     }
 
-    /// Returns the request, unless it has dead letters: then it continues once they are stored.
-    pub(crate) fn unless_dead_letters(
+    /// Parks a request until its dead letters are stored.
+    pub(super) fn store_dead_letters(
         &mut self,
-        raw: RawRequest,
+        produce: PendingProduce,
         mut verdicts: SchemaVerdicts,
         fx: &mut Effects,
-    ) -> Option<(RawRequest, SchemaVerdicts)> {
-        if verdicts.dead_letters.is_empty() {
-            return Some((raw, verdicts));
-        }
+    ) {
         let topics = core::mem::take(&mut verdicts.dead_letters);
-        let ticket = self.verifying.keep(raw, verdicts);
+        let ticket = self.parked_produces.park(produce, Stage::DeadLetters { verdicts });
         let letters = DeadLetters { from: self.id, ticket, topics };
         fx.send(SchemasMail::DeadLetters(letters));
-        None
     }
 }
 
 impl SchemaVerdicts {
+    pub(super) fn has_dead_letters(&self) -> bool {
+        !self.dead_letters.is_empty()
+    }
+
     fn add(&mut self, place: (usize, usize), topic: &Topic, found: Violations, has_dead_letters: bool) {
         let Violations { invalid, letters, is_unavailable, .. } = found;
         if is_unavailable {

@@ -3,16 +3,16 @@
 //! A few kilobytes can expand to gigabytes, so the reactor decompresses only so much for one request. A job does the rest, and the
 //! connection is not read meanwhile. That bounds the jobs, and a client that closes it after `acks=0` loses nothing.
 
-use super::schema_checks::SchemaVerdicts;
+use super::PendingProduce;
+use super::parked::{Resumption, Stage};
 use crate::job::{Job, Unvalidated, Validate};
-use crate::node::request::{RawRequest, Validation, Validations};
+use crate::node::request::{Validation, Validations};
 use crate::owner::effects::Effects;
 use crate::protocol::Access;
 use crate::protocol::produce::Produce;
 use crate::reactor::Reactor;
 use base::{Now, PartitionIndex};
 use wire::Records;
-use wire::produce::ProduceRequest;
 use wire::record::{Batch, Compression};
 
 /// The most bytes that a reactor decompresses for one request.
@@ -21,14 +21,12 @@ const INLINE_BYTES_MAX: u64 = 4 << 20;
 const INLINE_RATIO_MAX: u64 = 64;
 
 impl Reactor {
-    /// Returns the request with the results for its compressed batches, unless it is handled again after a job.
-    pub(crate) fn unless_validating(
+    /// Validates the compressed batches of a request within its budget, and returns those that exceed it.
+    pub(super) fn validate_inline(
         &mut self,
-        mut raw: RawRequest,
-        request: &ProduceRequest,
+        PendingProduce { raw, request }: &mut PendingProduce,
         now: Now,
-        fx: &mut Effects,
-    ) -> Option<RawRequest> {
+    ) -> Vec<Unvalidated> {
         let mut budget = INLINE_BYTES_MAX.min(raw.body.len() as u64 * INLINE_RATIO_MAX);
         let mut batches = Vec::new();
         let access = Access::of::<Produce>(&self.view, &raw.caller).silent();
@@ -56,14 +54,22 @@ impl Reactor {
                 }
             }
         }
-        if batches.is_empty() {
-            return Some(raw);
-        }
-        self.connections.get_mut(&raw.token.conn)?.is_validating = true;
-        let looked_up = raw.checks.schemas.clone();
-        let ticket = self.verifying.keep(raw, SchemaVerdicts::default());
+        batches
+    }
+
+    /// Parks a request until a job has validated `batches`. Drops it if its connection is closed.
+    pub(super) fn validate_in_job(
+        &mut self,
+        produce: PendingProduce,
+        batches: Vec<Unvalidated>,
+        now: Now,
+        fx: &mut Effects,
+    ) {
+        let Some(connection) = self.connections.get_mut(&produce.raw.token.conn) else { return };
+        connection.is_validating = true;
+        let looked_up = produce.raw.checks.schemas.clone();
+        let ticket = self.parked_produces.park(produce, Stage::Checks);
         fx.jobs.push(Job::Validate(Validate { ticket, batches, looked_up, now }));
-        None
     }
 
     /// The job of a request has ended.
@@ -74,12 +80,12 @@ impl Reactor {
         now: Now,
         fx: &mut Effects,
     ) {
-        let Some(raw) = self.verifying.request(ticket) else { return };
+        let Some(raw) = self.parked_produces.request(ticket) else { return };
         raw.checks.batches.extend(batches);
         if let Some(connection) = self.connections.get_mut(&raw.token.conn) {
             connection.is_validating = false;
             fx.resumed.push(raw.token.conn);
         }
-        self.handle_again(ticket, now, fx);
+        self.resume_produce(ticket, Resumption::Checks, now, fx);
     }
 }

@@ -1,162 +1,126 @@
-//! Produce requests that wait before their records are appended: those with the first records of a transaction in a
-//! partition, until the transaction coordinator has verified the transaction (KIP-890), those with schemas that this node
-//! does not know, and those whose batches a job validates.
-//!
-//! Later Produce requests of the same connection wait behind them, so that a producer's batches stay in order.
+//! Has the transaction coordinator verify a transaction before a partition gets its first records (KIP-890).
 
-use super::append::{resume as resume_produce, resume_after_dead_letters as continue_produce};
+use super::PendingProduce;
+use super::append::append_records;
+use super::parked::Stage;
 use super::schema_checks::SchemaVerdicts;
-use crate::node::request::{ConnId, RawRequest};
+use crate::node::request::RawRequest;
 use crate::owner::effects::Effects;
 use crate::owner::mail::{AddOrVerify, PartitionsToAdd, TransactionsMail};
+use crate::protocol::Access;
+use crate::protocol::produce::{ADDS_PARTITIONS, Produce};
 use crate::reactor::Reactor;
 use base::{Now, PartitionIndex, TopicId};
 use coordinator::Producer;
 use coordinator::transaction::TransactionalId;
 use replica::VerificationGuard;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::sync::Arc;
-use wire::ErrorCode;
+use wire::produce::ProduceRequest;
+use wire::record::BatchHeader;
+use wire::{ErrorCode, Records};
 
 /// A partition that has no records of the transaction yet.
 #[derive(Debug)]
-pub(crate) struct UnverifiedPartition {
-    pub(crate) topic: TopicId,
-    pub(crate) name: Arc<str>,
-    pub(crate) index: i32,
-    pub(crate) guard: VerificationGuard,
-}
-
-/// What is to be verified before a request can be carried out.
-#[derive(Debug)]
-pub(crate) struct Unverified {
-    pub(crate) id: TransactionalId,
-    pub(crate) producer: Producer,
-    pub(crate) what: AddOrVerify,
-    pub(crate) partitions: Vec<UnverifiedPartition>,
-    /// The result of the checks against schemas.
-    pub(crate) verdicts: SchemaVerdicts,
+pub(super) struct UnverifiedPartition {
+    topic: TopicId,
+    name: Arc<str>,
+    index: i32,
+    guard: VerificationGuard,
 }
 
 /// The result of the verification for each partition.
-pub(crate) type VerificationResults = BTreeMap<(TopicId, i32), (VerificationGuard, ErrorCode)>;
+pub(super) type VerificationResults = BTreeMap<(TopicId, i32), (VerificationGuard, ErrorCode)>;
 
+/// What is to be verified before a request can be carried out.
 #[derive(Debug)]
-struct Waiting {
-    ticket: u64,
-    raw: RawRequest,
-    /// The partitions to verify. Empty for a request that waits for schemas.
+struct Unverified {
+    id: TransactionalId,
+    producer: Producer,
+    what: AddOrVerify,
     partitions: Vec<UnverifiedPartition>,
-    verdicts: SchemaVerdicts,
-    /// Requests that came later, in order.
-    later: VecDeque<RawRequest>,
-}
-
-/// Requests that wait: one for each connection, and those behind it.
-#[derive(Debug, Default)]
-pub(crate) struct AwaitingVerification {
-    waiting: BTreeMap<ConnId, Waiting>,
-    /// By ticket.
-    connections: BTreeMap<u64, ConnId>,
-    last: u64,
-}
-
-impl AwaitingVerification {
-    /// Keeps a request until its batches are validated, its schemas are looked up or its dead letters are stored. Returns its number.
-    pub(in crate::reactor) fn keep(&mut self, raw: RawRequest, verdicts: SchemaVerdicts) -> u64 {
-        self.last += 1;
-        let (ticket, conn) = (self.last, raw.token.conn);
-        self.connections.insert(ticket, conn);
-        self.waiting
-            .insert(conn, Waiting { ticket, raw, partitions: Vec::new(), verdicts, later: VecDeque::new() });
-        ticket
-    }
-
-    pub(in crate::reactor) fn request(&mut self, ticket: u64) -> Option<&mut RawRequest> {
-        self.waiting.get_mut(self.connections.get(&ticket)?).map(|waiting| &mut waiting.raw)
-    }
-
-    pub(in crate::reactor) fn closed(&mut self, conn: ConnId) {
-        if let Some(waiting) = self.waiting.remove(&conn) {
-            self.connections.remove(&waiting.ticket);
-        }
-    }
 }
 
 impl Reactor {
-    /// Returns the request if its connection has none that waits; otherwise it is carried out after that one.
-    pub(crate) fn unless_verifying(&mut self, raw: RawRequest) -> Option<RawRequest> {
-        match self.verifying.waiting.get_mut(&raw.token.conn) {
-            Some(waiting) => {
-                waiting.later.push_back(raw);
-                None
+    /// Appends the records of a request, or parks it until its transaction is verified.
+    pub(super) fn verify_and_append(
+        &mut self,
+        produce: PendingProduce,
+        verdicts: SchemaVerdicts,
+        now: Now,
+        fx: &mut Effects,
+    ) {
+        match unverified_transaction(self, &produce.raw, &produce.request) {
+            Ok(None) => append_records(self, produce, verdicts, Ok(&VerificationResults::new()), now, fx),
+            Ok(Some(Unverified { id, producer, what, partitions })) => {
+                let names =
+                    partitions.iter().map(|it| ((&*it.name).into(), PartitionIndex(it.index))).collect();
+                let ticket = self.parked_produces.park(produce, Stage::Transaction { verdicts, partitions });
+                let to_add =
+                    PartitionsToAdd { from: self.owner(), ticket, id, producer, partitions: names, what };
+                fx.send(TransactionsMail::AddPartitions(to_add));
             }
-            None => Some(raw),
+            Err(code) => append_records(self, produce, verdicts, Err(code), now, fx),
         }
     }
+}
 
-    /// Has a transaction verified, and carries the request out after that.
-    pub(crate) fn verify_transaction(&mut self, raw: RawRequest, first: Unverified, fx: &mut Effects) {
-        let Unverified { id, producer, what, partitions, verdicts } = first;
-        self.verifying.last += 1;
-        let (ticket, conn) = (self.verifying.last, raw.token.conn);
-        let names = partitions.iter().map(|it| ((&*it.name).into(), PartitionIndex(it.index))).collect();
-        self.verifying.connections.insert(ticket, conn);
-        self.verifying
-            .waiting
-            .insert(conn, Waiting { ticket, raw, partitions, verdicts, later: VecDeque::new() });
-        let to_add = PartitionsToAdd { from: self.owner(), ticket, id, producer, partitions: names, what };
-        fx.send(TransactionsMail::AddPartitions(to_add));
-    }
+/// Pairs the partitions with the coordinator's error codes, which are in the same order.
+pub(super) fn verification_results(
+    partitions: Vec<UnverifiedPartition>,
+    codes: &[ErrorCode],
+) -> VerificationResults {
+    partitions.into_iter().zip(codes).map(|(it, code)| ((it.topic, it.index), (it.guard, *code))).collect()
+}
 
-    /// Handles a request again whose batches were validated, or whose schemas were looked up.
-    pub(in crate::reactor) fn handle_again(&mut self, ticket: u64, now: Now, fx: &mut Effects) {
-        let Some(conn) = self.verifying.connections.remove(&ticket) else { return };
-        let Some(Waiting { raw, later, .. }) = self.verifying.waiting.remove(&conn) else { return };
-        for raw in core::iter::once(raw).chain(later) {
-            self.run_again(now, raw, false, fx);
+/// The partitions that the transaction coordinator has to verify first: those without earlier records of the
+/// transaction.
+fn unverified_transaction(
+    reactor: &Reactor,
+    raw: &RawRequest,
+    request: &ProduceRequest,
+) -> Result<Option<Unverified>, ErrorCode> {
+    let access = Access::of::<Produce>(&reactor.view, &raw.caller);
+    if let Some(id) = &request.transactional_id {
+        access.transactional_id(id)?;
+    }
+    let mut producer = None;
+    let mut partitions = Vec::new();
+    for data in &request.topic_data {
+        let topic = access.find_topic(&data.name, data.topic_id);
+        for part in &data.partition_data {
+            let Some(Records::Bytes(records)) = &part.records else { continue };
+            // Invalid batches are refused later, with their partition.
+            let Ok(header) = BatchHeader::decode(records) else { continue };
+            if !header.attributes.is_transactional() {
+                continue;
+            }
+            let own = Producer::new(header.producer_id, header.producer_epoch);
+            if request.transactional_id.is_none() {
+                return Err(ErrorCode::TransactionalIdAuthorizationFailed);
+            }
+            if *producer.get_or_insert(own) != own {
+                return Err(ErrorCode::InvalidProducerIdMapping);
+            }
+            let Ok(topic) = topic else { continue };
+            let replica = reactor.view.replica(topic.id, PartitionIndex(part.index));
+            if let Some(guard) = replica
+                .and_then(|replica| replica.start_verification(own.id, own.epoch, header.base_sequence))
+            {
+                partitions.push(UnverifiedPartition {
+                    topic: topic.id,
+                    name: topic.name.clone(),
+                    index: part.index,
+                    guard,
+                });
+            }
         }
     }
-
-    /// The dead letters of a request are stored, or could not be.
-    pub(in crate::reactor) fn dead_letters_written(
-        &mut self,
-        ticket: u64,
-        is_written: bool,
-        now: Now,
-        fx: &mut Effects,
-    ) {
-        let Some(conn) = self.verifying.connections.remove(&ticket) else { return };
-        let Some(Waiting { raw, verdicts, later, .. }) = self.verifying.waiting.remove(&conn) else { return };
-        if let Err(malformed) = continue_produce(self, raw, (verdicts, is_written), now, fx) {
-            return self.reject(conn, "Produce", &malformed, fx);
-        }
-        for raw in later {
-            self.run_again(now, raw, false, fx);
-        }
+    let Some((producer, id)) = producer.zip(request.transactional_id.as_ref()) else { return Ok(None) };
+    if partitions.is_empty() {
+        return Ok(None);
     }
-
-    /// The transaction was verified, or refused.
-    pub(in crate::reactor) fn partitions_added(
-        &mut self,
-        ticket: u64,
-        codes: &[ErrorCode],
-        now: Now,
-        fx: &mut Effects,
-    ) {
-        let Some(conn) = self.verifying.connections.remove(&ticket) else { return };
-        let Some(Waiting { raw, partitions, verdicts, later, .. }) = self.verifying.waiting.remove(&conn)
-        else {
-            return;
-        };
-        let response =
-            |(it, code): (UnverifiedPartition, &ErrorCode)| ((it.topic, it.index), (it.guard, *code));
-        let responses: VerificationResults = partitions.into_iter().zip(codes).map(response).collect();
-        if let Err(malformed) = resume_produce(self, raw, (&responses, verdicts), now, fx) {
-            return self.reject(conn, "Produce", &malformed, fx);
-        }
-        for raw in later {
-            self.run_again(now, raw, false, fx);
-        }
-    }
+    // For newer clients the broker adds the partition.
+    let what = if raw.head.version >= ADDS_PARTITIONS { AddOrVerify::Add } else { AddOrVerify::Verify };
+    Ok(Some(Unverified { id: id.as_str().into(), producer, what, partitions }))
 }
