@@ -5,10 +5,9 @@
 mod store;
 
 use crate::{
-    Boot, Booted, ConnId, Effects, EncodedFrame, Founding, Fragment, Input, Job, LinkId, OpenedDirectory,
-    Owner, open,
+    Boot, Booted, ConnId, Dial, Effects, EncodedFrame, Founding, Fragment, Input, Job, LinkFailure, LinkId,
+    OpenedDirectory, Owner, open,
 };
-use crate::{Dial, LinkFailure};
 use base::{Instant, Now, Span, Timestamp};
 use bytes::{Bytes, BytesMut};
 use cluster::Endpoint;
@@ -575,7 +574,7 @@ impl Member {
             reactors: 1,
             seed: 100 * id as u64 + self.start,
             secret: auth::NodeSecret::new([7; 32]),
-            audit: Arc::new(crate::node::audit::NoAudit),
+            audit: Arc::new(crate::security::audit::NoAudit),
             tokens: Arc::new(auth::sasl::NoTokens),
             kerberos: Arc::new(auth::sasl::NoKerberos),
             check_stores: crate::NO_STORES,

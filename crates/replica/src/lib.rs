@@ -5,66 +5,51 @@
 //! for a flush, and no two of them are held at once. What else follows from a call is returned as [`Effects`].
 #![forbid(unsafe_code)]
 
-mod accept;
+mod append;
 mod background;
 mod coordinator;
-mod copy;
 mod data_dir;
 mod effects;
 mod flusher;
-mod follow;
-mod handover;
 mod jobs;
-mod lead;
 mod log_start;
-mod lost_markers;
-mod maintenance;
 mod meter;
-mod producers;
 mod read;
-mod refusal;
-mod relocate;
+mod replication;
 mod role;
 pub mod scan;
-mod scrub;
-mod search;
 mod settings;
 mod snapshot;
-mod tail_recovery;
 mod tiered;
-mod unlinked;
-mod unwritten;
-mod verification;
-
 mod wait;
 
-pub use accept::{Accepted, Validated, Validator, codec_of, plain_records};
+pub use append::accept::{Accepted, Validated, Validator, codec_of, plain_records};
+pub use append::verification::{Verification, VerificationGuard};
 pub use background::Compaction;
-pub use data_dir::DataDir;
-pub use effects::{Effects, Event, Level, LogLine, Loss, Notice};
-pub use flusher::{FLUSH_TRACKS, FlushDone, FlushTimes, FlushTurn};
-pub use follow::{Copied, Fetched, FetchedError, FollowerPosition, Stored, Truncation};
-pub use jobs::{Job, JobDone};
-pub use lead::FollowerFetch;
+pub use background::relocate::{MoveError, MoveStep};
+pub use background::scrub::{ScrubCursor, ScrubStep};
+pub use data_dir::{DataDir, JobDone};
+pub use effects::{Effects, Event, Level, LogLine, Loss};
+pub use flusher::{FLUSH_TRACKS, FlushDone, FlushTimes};
+pub use jobs::{FlushTurn, Job};
 pub use log_start::LogStart;
 pub use meter::{Meter, Transfer};
 pub use read::{Isolation, KnownProducer, LocalPartition, Position, Read, ReadError, ReadRequest};
-pub use relocate::{MoveError, MoveStep};
-pub use scrub::{ScrubCursor, ScrubStep};
+pub use replication::follow::{Copied, Fetched, FetchedError, FollowerPosition, Stored, Truncation};
+pub use replication::lead::FollowerFetch;
 pub use snapshot::ReplicaSnapshot;
 pub use tiered::{AWAITS_STORE, Downloads, Hold, Pressure, TierState, UploadError, rebuild_object};
-pub use verification::{Verification, VerificationGuard};
-pub use wait::Waiter;
+pub use wait::{Notice, Waiter};
 
-use accept::thin;
+use append::accept::thin;
+use append::refusal::{refusal, refused_batch};
 use background::Background;
+use background::Need;
 use base::{
     EndOffset, LastOffset, LeaderEpoch, Now, PartitionIndex, ProducerId, Span, Timestamp, TopicId, planted,
 };
 use cluster::config::{Durability, TopicConfig};
-use maintenance::Need;
 use read::Bounds;
-use refusal::{refusal, refused_batch};
 use role::Role;
 pub use seglog::AbortedTransaction;
 use seglog::dir::LogDir;
@@ -73,7 +58,7 @@ use settings::{log_config, rules};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use wait::Waiters;
 use wire::ErrorCode;
-use wire::record::{Batch, BatchHeader, CheckedBatches};
+use wire::record::{Batch, BatchHeader, CheckedBatches, EndTxn};
 
 /// When a produce request is answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -131,8 +116,8 @@ struct Inner {
     is_stopping: bool,
     waiters: Waiters,
     /// Transactions that are about to write to the partition.
-    verifications: verification::Verifications,
-    unwritten: unwritten::Unwritten,
+    verifications: append::verification::Verifications,
+    unwritten: append::unwritten::Unwritten,
     flush: flusher::FlushPhase,
     /// Bytes appended since the partition was opened, for fetches that wait for `fetch.min.bytes`.
     bytes: u64,
@@ -280,8 +265,8 @@ impl Replica {
             config,
             is_stopping: false,
             waiters: Waiters::default(),
-            verifications: verification::Verifications::default(),
-            unwritten: unwritten::Unwritten::default(),
+            verifications: append::verification::Verifications::default(),
+            unwritten: append::unwritten::Unwritten::default(),
             flush: flusher::FlushPhase::Idle,
             bytes: 0,
             committed_bytes: 0,
@@ -511,7 +496,7 @@ impl Inner {
         let committed = leader.high_watermark();
         let appended = self.log.append(batches, origin, leader.epoch, now);
         let appended = appended.map_err(|error| refusal(error, committed))?;
-        let has_abort = !matches!(origin, Origin::Client { .. }) && flusher::has_abort_marker(batches);
+        let has_abort = !matches!(origin, Origin::Client { .. }) && has_abort_marker(batches);
         if has_abort {
             leader.require_flush(appended.end);
         }
@@ -558,6 +543,12 @@ impl Inner {
         self.log.replicated_to(high_watermark);
         self.waiters.committed(high_watermark, self.committed_bytes, self.bytes)
     }
+}
+
+/// Whether batches have an abort marker, which even a `replicated` topic flushes (rule C20).
+fn has_abort_marker(batches: &CheckedBatches<'_>) -> bool {
+    batches.iter().filter_map(|batch| seglog::marker_of(&batch)).any(|marker| marker.end == EndTxn::Abort)
+        && !planted!(C20)
 }
 
 fn not_leader() -> ProduceError {

@@ -2,10 +2,10 @@
 //! controller, or kept until there is one.
 
 use super::Metadata;
-use crate::node::effects::Effects;
-use crate::node::mail::ReactorMail;
-use crate::node::owner::Owner;
 use crate::node::request::{EncodedFrame, RawRequest};
+use crate::owner::Owner;
+use crate::owner::effects::Effects;
+use crate::owner::mail::ReactorMail;
 use crate::peer::Links;
 use crate::protocol::allocate_producer_ids::AllocateProducerIds;
 use crate::protocol::alter_partition::AlterPartition;
@@ -14,8 +14,7 @@ use crate::protocol::broker_heartbeat::BrokerHeartbeat;
 use crate::protocol::broker_registration::BrokerRegistration;
 use crate::protocol::create_topics::CreateTopics;
 use crate::protocol::envelope::refuse as refuse_envelope;
-use crate::protocol::schema_ids;
-use crate::protocol::{CONTROLLER_BYTES_MAX, ResponseOf, ToController, refused};
+use crate::protocol::{CONTROLLER_BYTES_MAX, ResponseOf, ToController, refused, schema_ids};
 use base::{BrokerId, Instant, Now, Span, hit};
 use bytes::{BufMut, Bytes, BytesMut};
 use cluster::controller::{Command, Reply as ControllerReply};

@@ -2,7 +2,6 @@
 //! other requests on to their owners. One thread drives it; it never blocks.
 
 mod admission;
-pub(crate) mod append;
 pub(crate) mod awaiting_flushes;
 mod awaiting_leaders;
 mod connection;
@@ -10,45 +9,38 @@ mod eviction;
 pub(crate) mod fetch;
 mod inner;
 mod list_offsets;
-mod login;
-mod new_producers;
+pub(crate) mod login;
 mod ordering;
 pub(crate) mod produce;
-pub(crate) mod reader;
-mod reading;
-pub(crate) mod sasl;
-pub(crate) mod schema_checks;
-pub(crate) mod session;
 mod throttle;
 mod trim;
-mod validation;
-pub(crate) mod verification;
 mod versions;
 
 pub use connection::IN_FLIGHT_MAX;
 pub(crate) use inner::Receiver;
 pub(crate) use login::DelayedLogin;
 
-use crate::node::audit;
-use crate::node::caller::{Caller, Software};
-use crate::node::effects::{Effects, Input, Level};
+use crate::job::JobDone;
+use crate::limits::{Limit, LimitUse};
+use crate::monitoring::latency::Latencies;
 use crate::node::identity::Identity;
-use crate::node::job::JobDone;
-use crate::node::latency::Latencies;
-use crate::node::limits::{Limit, LimitUse};
-use crate::node::mail::{GroupsMail, Mail, MetadataMail, ReactorMail};
-use crate::node::owner::Owner;
 use crate::node::request::{Checks, ConnId, EncodedFrame, RawRequest, Token};
 use crate::node::shared::Shared;
 use crate::node::view::View;
+use crate::owner::Owner;
+use crate::owner::effects::{Effects, Input, Level};
+use crate::owner::mail::{GroupsMail, Mail, MetadataMail, ReactorMail};
 use crate::protocol::{
     Access, CONTROLLER_BYTES_MAX, Handled, Handlers, Malformed, Row, Rows, Run, ViewContext,
 };
+use crate::security::audit;
+use crate::security::caller::{Caller, Software};
 use crate::session::Entry;
 use base::{Instant, Now, hit};
 use bytes::Bytes;
 use cluster::controller::Command;
 use connection::{Arrival, Connection};
+use produce::Resumption;
 use replica::Validator;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -68,13 +60,13 @@ pub struct Reactor {
     was_registered: bool,
     pub(crate) shared: Arc<Shared>,
     connections: BTreeMap<ConnId, Connection>,
-    pub(crate) produces: produce::DelayedProduces,
-    verifying: verification::AwaitingVerification,
+    pub(crate) produces: produce::delayed::DelayedProduces,
+    parked_produces: produce::ParkedProduces,
     fetches: fetch::Fetches,
     delete_records: trim::DeleteRecordsPurgatory,
     searches: list_offsets::Searches,
     awaiting_flushes: awaiting_flushes::AwaitingFlushes,
-    turns: new_producers::Turns,
+    turns: produce::Turns,
     awaiting_leaders: awaiting_leaders::AwaitingLeaders,
     logins: login::Logins,
     muted: throttle::Muted,
@@ -117,7 +109,7 @@ impl Reactor {
         shared: Arc<Shared>,
         (rows, handlers): (Rows, Handlers<Handler>),
     ) -> Self {
-        let sessions = session::Sessions::new(id, view.node.config.fetch.sessions_max);
+        let sessions = fetch::session::Sessions::new(id, view.node.config.fetch.sessions_max);
         let latencies = shared.latencies_of_reactor();
         Self {
             id,
@@ -127,13 +119,13 @@ impl Reactor {
             view,
             shared,
             connections: BTreeMap::new(),
-            produces: produce::DelayedProduces::default(),
-            verifying: verification::AwaitingVerification::default(),
+            produces: produce::delayed::DelayedProduces::default(),
+            parked_produces: produce::ParkedProduces::default(),
             fetches: fetch::Fetches::new(sessions),
             delete_records: trim::DeleteRecordsPurgatory::default(),
             searches: list_offsets::Searches::default(),
             awaiting_flushes: awaiting_flushes::AwaitingFlushes::default(),
-            turns: new_producers::Turns::new(),
+            turns: produce::Turns::new(),
             awaiting_leaders: awaiting_leaders::AwaitingLeaders::default(),
             logins: login::Logins::default(),
             muted: throttle::Muted::default(),
@@ -190,7 +182,7 @@ impl Reactor {
                 self.fetch_readable(now, ticket, (part, bytes), fx)
             }
             Input::Mail(Mail::PartitionsAdded { ticket, codes }) => {
-                self.partitions_added(ticket, &codes, now, fx)
+                self.resume_produce(ticket, Resumption::Transaction { codes: &codes }, now, fx);
             }
             Input::Mail(_) => fx.fatal = Some("a reactor was sent a request for another owner".into()),
             Input::JobDone(done) => self.job_done(now, done, fx),
@@ -448,9 +440,9 @@ impl Reactor {
             }
             ReactorMail::Disconnect { token, reason } => self.refuse(token.conn, &reason, fx),
             ReactorMail::DisconnectClients => self.disconnect_clients(fx),
-            ReactorMail::SchemasFound { ticket } => self.handle_again(ticket, now, fx),
+            ReactorMail::SchemasFound { ticket } => self.resume_produce(ticket, Resumption::Checks, now, fx),
             ReactorMail::DeadLettersWritten { ticket, is_written } => {
-                self.dead_letters_written(ticket, is_written, now, fx);
+                self.resume_produce(ticket, Resumption::DeadLetters { is_written }, now, fx);
             }
             ReactorMail::Run(request) => self.local_request(now, request, fx),
         }
@@ -472,7 +464,7 @@ impl Reactor {
         }
         let Some(pending) = self.controller_requests.remove(&ticket) else { return };
         let PendingControllerRequest { token, caller, changes, topics } = pending;
-        audit::record(&self.view, &caller, ApiKey::CreateTopics, audit::decided(&changes, &reply));
+        self.view.audit(&caller, ApiKey::CreateTopics, audit::decided(&changes, &reply));
         let Some(mut raw) = self.take_kept(token) else { return };
         raw.checks.created = awaiting_leaders::existing(topics, &reply);
         self.run_again(now, raw, true, fx);
@@ -553,7 +545,7 @@ impl Reactor {
     fn remove_connection(&mut self, conn: ConnId, fx: &mut Effects) -> Option<Connection> {
         self.fetches_closed(conn);
         self.muted.remove(conn);
-        self.verifying.closed(conn);
+        self.parked_produces.closed(conn);
         let connection = self.connections.remove(&conn)?;
         if connection.has_share_session {
             fx.send(GroupsMail::ConnectionClosed { reactor: self.id, conn });

@@ -1,8 +1,9 @@
 //! The definition of the transaction coordinator for the runtime.
 
-use crate::node::owner::Owner;
-use crate::node::shared::{Counters, LoadTimes, Shared};
+use crate::monitoring::counters::{Counters, LoadTimes};
+use crate::node::shared::Shared;
 use crate::node::view::View;
+use crate::owner::Owner;
 use crate::runtime::Coordinator;
 use base::Span;
 use bytes::Bytes;

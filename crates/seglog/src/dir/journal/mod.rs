@@ -19,13 +19,14 @@ pub(crate) use format::entry_bytes;
 pub(crate) use replay::Journaled;
 pub use saved::JournalFault;
 
+use super::round::Tail;
 use super::{FlushJob, LogDir, PartitionKey, SYNC_FS_FILES, Track};
 use crate::disk::{Disk, DiskError, DiskErrorKind, DiskFile, OpenMode};
 use crate::durable::{remove_if_there, sync_parent};
 use crate::names::{FileKind, JOURNAL, Stage, path};
 use base::{hit, planted};
 use file::JournalFile;
-use format::{Block, Place};
+use format::{Block, SegmentPosition};
 use std::collections::BTreeMap;
 use std::sync::{Arc, MutexGuard, PoisonError, TryLockError, Weak};
 
@@ -67,14 +68,6 @@ pub struct JournalPlan {
     pub sizes: JournalSizes,
     /// The first stamp. Clients must not know it, or a stale record could pass for a block.
     pub stamp: u64,
-}
-
-/// The bytes at the end of a segment, if they are all that a log has to flush.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Tail {
-    pub(crate) base: i64,
-    pub(crate) position: u64,
-    pub(crate) length: u32,
 }
 
 /// The state of a journal. Its lock is held during a round and a drain, and is taken before that of the flush points.
@@ -235,7 +228,8 @@ impl Journal {
         self.was_used = true;
         let fill = |block: &mut Block<'_>| {
             tails().all(|(job, Tail { base, position, length }, segment)| {
-                let bytes = block.push(Place { dir: &job.dir, topic: job.key.topic, base, position }, length);
+                let bytes = block
+                    .push(SegmentPosition { dir: &job.dir, topic: job.key.topic, base, position }, length);
                 segment.read_at(bytes, position) == Ok(bytes.len())
             })
         };

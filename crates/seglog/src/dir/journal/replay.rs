@@ -1,11 +1,10 @@
 //! What the journal of an earlier process has, and how it gets back into the segments.
 
-use super::format::{Decoded, Place};
+use super::format::{Decoded, SegmentPosition};
 use super::overlay::Overlay;
 use super::saved::JournalFault;
 use super::{open_segment, remove};
-use crate::dir::uses_sync_fs;
-use crate::dir::{PartitionKey, topic_in};
+use crate::dir::{PartitionKey, topic_in, uses_sync_fs};
 use crate::disk::{Disk, DiskError, DiskFile, OpenMode};
 use crate::durable::{read_small, remove_if_there};
 use crate::names::{FileKind, JOURNAL, PartitionName, Stage, path};
@@ -55,7 +54,7 @@ impl Journaled {
         let mut segments = BTreeMap::<_, Vec<Run>>::new();
         let decoded = Decoded::new(&file);
         let is_damaged = decoded.is_damaged;
-        for (Place { dir, topic, base, position }, bytes) in decoded.entries() {
+        for (SegmentPosition { dir, topic, base, position }, bytes) in decoded.entries() {
             let runs = segments.entry((dir.to_owned(), base, topic)).or_default();
             match runs.last_mut() {
                 // A round that was postponed is repeated from the same position.
