@@ -2,7 +2,7 @@
 
 extern crate std;
 
-/// `least` rounds, or as many times more as `FUZZ_FACTOR` in the environment says: the lane `fuzz` runs the same
+/// `least` rounds, or as many times more as `FUZZ_FACTOR` in the environment says: the slice `fuzz-seeds` runs the same
 /// tests as `cargo test`, only longer.
 ///
 /// # Panics

@@ -118,7 +118,7 @@ fn the_cluster_routes_around_a_lasting_fault_and_names_it() {
 }
 
 #[test]
-#[ignore = "takes minutes: the lane sim runs it"]
+#[ignore = "takes minutes: the slice sim-coverage runs it"]
 fn planted_bugs_spoil_the_response_to_a_lasting_fault() {
     for (bug, fault, symptom) in [
         (Bug::I1, LastingFault::HungDisk, "still leads"),
@@ -144,7 +144,7 @@ fn a_disaster_follows_from_its_seed() {
 }
 
 #[test]
-#[ignore = "takes minutes: the lane sim runs it"]
+#[ignore = "takes minutes: the slice sim-coverage runs it"]
 fn planted_bugs_spoil_a_repair_or_a_recovery() {
     for bug in [Bug::B20, Bug::E15, Bug::E16, Bug::E17, Bug::E18, Bug::E19, Bug::E20, Bug::E21] {
         let fails =

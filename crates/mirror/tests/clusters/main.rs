@@ -91,7 +91,7 @@ const PLANTED: [(Bug, u64); 8] = [
 const TRIED: u64 = 100;
 
 #[test]
-#[ignore = "takes minutes: the lane sim runs it"]
+#[ignore = "takes minutes: the slice sim-coverage runs it"]
 fn planted_bugs_are_noticed() {
     let wanted = variable("BUG");
     for (bug, seed) in PLANTED {

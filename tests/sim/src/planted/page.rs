@@ -10,7 +10,7 @@ pub(super) const PAGE_AT: &str = "tests/sim/planted.md";
 const HEAD: &str = "# Planted bugs
 
 Generated from `tests/sim/planted.txt` (`ottla-sim --record-bugs N`). Each rule that prevents data loss is broken on purpose, at
-run time and only in builds for tests, and a test must detect it. The lane `sim` looks for a seed that fails with the bug and passes without it,
+run time and only in builds for tests, and a test must detect it. The slice `sim-coverage` looks for a seed that fails with the bug and passes without it,
 beginning with the recorded one. Bugs that seeds rarely reach have a directed test, which runs with the other tests of its crate.
 
 This page defines the rule ids that the code cites. The letter is the area: A replication and leadership, B storage, C producers and

@@ -33,7 +33,7 @@ pub(super) enum Queue {
     First,
     /// Sessions must not expire and Kafka must not lag, so only work of a low priority runs beside these.
     Deadlines,
-    /// Mostly idle. They follow the previous queue, two at a time, so the longest should come first.
+    /// Mostly idle. They follow the previous queue, three at a time, so the longest should come first.
     Waiting,
     /// At the lowest priority, so without real nodes under deadlines.
     Computing,
@@ -79,15 +79,6 @@ pub(super) const LANES: &[Lane] = &[
         stage: Some(Stage::Worker),
         queue: Queue::Waiting,
         run: sql::operate_replications,
-    },
-    Lane {
-        name: "kafka",
-        what: "our command line and our Rust client against Apache Kafka",
-        needs: "cargo-nextest java",
-        minutes: 4,
-        stage: Some(Stage::Tests),
-        queue: Queue::Waiting,
-        run: clients::against_kafka,
     },
     Lane {
         name: "sql",
@@ -189,20 +180,11 @@ pub(super) const LANES: &[Lane] = &[
         run: unit::lints,
     },
     Lane {
-        name: "fuzz",
-        what: "messages, batches, codecs and the log's files, damaged by a fixed generator",
-        needs: "cargo-nextest",
-        minutes: 2,
-        stage: Some(Stage::Tests),
-        queue: Queue::Computing,
-        run: || unit::fuzz(20),
-    },
-    Lane {
         name: "sim",
         what: "nodes and clusters in the simulator",
-        needs: "cargo-nextest",
-        minutes: 15,
-        stage: Some(Stage::Tests),
+        needs: "",
+        minutes: 10,
+        stage: Some(Stage::Broker),
         queue: Queue::Simulating,
         run: sim::lane,
     },

@@ -9,7 +9,6 @@ use std::path::{Path, PathBuf};
 pub(super) fn fetch_all() -> Result<(), String> {
     let fetched = [
         jars("kafka.xml", "kafka").map(drop),
-        jars("kafka-3.9.xml", "kafka-3.9").map(drop),
         jars("tools.xml", "tools").map(drop),
         jars("pom.xml", "java").map(drop),
         jars("streams.xml", "streams").map(drop),

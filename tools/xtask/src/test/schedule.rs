@@ -2,7 +2,7 @@
 //! that those with real nodes leave.
 
 use super::lanes::{Lane, Queue};
-use super::threads::{join, two_at_a_time};
+use super::threads::{in_parallel, join};
 use crate::clock::now;
 use crate::shell::{command, root, say};
 use std::fs::File;
@@ -33,7 +33,7 @@ pub(super) fn run_all(lanes: &[&'static Lane]) -> Vec<LaneResult> {
         let background =
             [Queue::Computing, Queue::Simulating].map(|queue| scope.spawn(move || run_queue(queue)));
         ended.extend(run_queue(Queue::Deadlines));
-        ended.extend(two_at_a_time(&of(Queue::Waiting), run));
+        ended.extend(in_parallel::<3, _, _>(&of(Queue::Waiting), run));
         ended.extend(background.into_iter().flat_map(join));
         ended
     })

@@ -2,7 +2,7 @@
 
 use super::kafka::Kafka;
 use super::node::Node;
-use super::threads::two_at_a_time;
+use super::threads::in_parallel;
 use crate::shell::{capture, root, run};
 
 /// Lane `script`.
@@ -32,7 +32,7 @@ fn for_each_group(
     play: impl Fn(&str, &str, &[String]) -> Result<(), String> + Sync,
 ) -> Result<(), String> {
     let (listed, common) = (capture(SCRIPT, &[list_flag])?, settings()?);
-    let outcomes = two_at_a_time(&Vec::from_iter(listed.lines().enumerate()), |(number, own)| {
+    let outcomes = in_parallel::<2, _, _>(&Vec::from_iter(listed.lines().enumerate()), |(number, own)| {
         let settings =
             Vec::from_iter(common.iter().cloned().chain(own.split_whitespace().map(str::to_owned)));
         play(&format!("script-{number}"), own, &settings)

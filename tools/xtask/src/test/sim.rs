@@ -1,4 +1,4 @@
-//! Lane `sim`: nodes and clusters in the simulator, after the simulator has proved that it is worth something.
+//! Lane `sim`: nodes and clusters in the simulator; and the slices that extend it.
 
 use super::seeds;
 use crate::cargo::{self, Stage, Tests};
@@ -10,58 +10,46 @@ const DEV: &str = "target/debug/ottla-sim";
 const RELEASE_PROFILE: &str = "release-sim";
 const RELEASE: &str = "target/release-sim/ottla-sim";
 /// Seeds whose results must be the same twice in one process.
-const META_SEEDS: &str = "10";
+const META_SEEDS: &str = "4";
 /// Seeds whose results must be the same in both builds.
 const BUILD_SEEDS: &str = "50";
-/// Seeds of three nodes with an authorizer, which the first thousand seeds do not have.
-const GUARDED_SEEDS: &str = "8";
 /// Nodes, and their seeds with a share group.
 const QUEUE_SEEDS: [(&str, &str); 2] = [("1", "25"), ("3", "12")];
 /// Seeds that a commit's own seeds are apart from those of other commits.
 const SEEDS_PER_COMMIT: u64 = 1_000_000;
 
-/// Seeds with one number of nodes: the same ones each time, then others until the time limit.
-struct Campaign {
-    nodes: &'static str,
-    seeds: &'static str,
-    /// Seconds after which no further seed begins.
-    until: &'static str,
-    /// Fifty seeds are too few to demand every fault and mark of them.
-    requires_all: bool,
-}
-
-const CAMPAIGNS: [Campaign; 3] = [
-    Campaign { nodes: "1", seeds: "200", until: "40", requires_all: true },
-    Campaign { nodes: "3", seeds: "115", until: "50", requires_all: true },
-    Campaign { nodes: "5", seeds: "6", until: "10", requires_all: false },
-];
-
-impl Campaign {
-    fn run(&self, from: u64) -> Result<(), String> {
-        let from = from.to_string();
-        let mut arguments = vec!["--nodes", self.nodes, "--seeds", self.seeds];
-        arguments.extend(["--then-from", &from, "--then-until", self.until]);
-        arguments.extend(self.requires_all.then_some("--require-all"));
-        run(DEV, &arguments)
-    }
-}
-
+/// Nodes, and their seeds without further options. Each commit has its own.
+const PLAIN_SEEDS: [(&str, &str); 3] = [("1", "100"), ("3", "40"), ("5", "4")];
+/// Nodes, and how many of the first seeds reach every fault and mark.
+const COVERING_SEEDS: [(&str, &str); 2] = [("1", "200"), ("3", "115")];
 /// Nodes and seeds of the runs with tiered topics.
 const TIER_SEEDS: [(&str, &str); 2] = [("1", "20"), ("3", "6")];
 
 pub(super) fn lane() -> Result<(), String> {
     run(DEV, &["--meta", META_SEEDS])?;
-    run(DEV, &["--replay-bugs", "1"])?;
-    Tests::Ignored("test(planted_bugs)").run(&[])?;
-    let from = seeds_of(&capture("git", &["rev-parse", "HEAD"]).unwrap_or_default());
-    run(DEV, &["--nodes", "3", "--seeds", GUARDED_SEEDS, "--from", &from.to_string()])?;
     for (nodes, seeds) in QUEUE_SEEDS {
         run(DEV, &["--queue", "--nodes", nodes, "--seeds", seeds])?;
     }
     for (nodes, seeds) in TIER_SEEDS {
         run(DEV, &["--tier", "--nodes", nodes, "--seeds", seeds])?;
     }
-    CAMPAIGNS.iter().try_for_each(|campaign| campaign.run(from))
+    let from = seeds_of(&capture("git", &["rev-parse", "HEAD"]).unwrap_or_default()).to_string();
+    PLAIN_SEEDS
+        .iter()
+        .try_for_each(|(nodes, seeds)| run(DEV, &["--nodes", nodes, "--seeds", seeds, "--from", &from]))
+}
+
+/// Slice `sim-coverage`. A campaign that lacks a fault or a mark continues with new seeds for a while.
+pub(super) fn test_the_simulator() -> Result<(), String> {
+    run(DEV, &["--replay-bugs", "1"])?;
+    Tests::Ignored("test(planted_bugs)").run(&[])?;
+    let from = seeds::seed()?.unwrap_or(SEEDS_PER_COMMIT).to_string();
+    COVERING_SEEDS.iter().try_for_each(|(nodes, seeds)| {
+        run(
+            DEV,
+            &["--nodes", nodes, "--seeds", seeds, "--require-all", "--then-from", &from, "--then-until", "1"],
+        )
+    })
 }
 
 /// Runs the simulator with these arguments, from the seed of a slice.

@@ -2,7 +2,8 @@
 
 use super::lanes::{Lane, Queue};
 use super::{
-    Extent, cluster, differential, grey, install, net, process, script, sim, soak, sql, streams, unit, uses,
+    Extent, clients, cluster, differential, grey, install, net, process, script, sim, soak, sql, streams,
+    unit, uses,
 };
 use crate::cargo::{self, Stage};
 
@@ -109,6 +110,18 @@ pub(super) const SLICES: &[Slice] = &[
             run: sim::mirrors,
         },
         rounds: 6,
+    },
+    Slice {
+        lane: Lane {
+            name: "sim-coverage",
+            what: "the planted bugs are noticed, and fixed seeds reach every fault and mark",
+            needs: "cargo-nextest",
+            minutes: 8,
+            stage: Some(Stage::Tests),
+            queue: Queue::Long,
+            run: sim::test_the_simulator,
+        },
+        rounds: 1,
     },
     Slice {
         lane: Lane {
@@ -239,6 +252,18 @@ pub(super) const SLICES: &[Slice] = &[
             stage: Some(Stage::Broker),
             queue: Queue::Long,
             run: || streams::run(Extent::Long),
+        },
+        rounds: 1,
+    },
+    Slice {
+        lane: Lane {
+            name: "clients-kafka",
+            what: "our command line and our Rust client against Apache Kafka",
+            needs: "cargo-nextest java",
+            minutes: 4,
+            stage: Some(Stage::Tests),
+            queue: Queue::Long,
+            run: clients::against_kafka,
         },
         rounds: 1,
     },

@@ -1,14 +1,17 @@
-//! Work on two threads.
+//! Work on a few threads.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread::ScopedJoinHandle;
 
-/// Begins the items in their order. The results have no order.
-pub(super) fn two_at_a_time<T: Sync, R: Send>(items: &[T], work: impl Fn(&T) -> R + Sync) -> Vec<R> {
+/// Works on `N` items at a time, and begins them in their order. The results have no order.
+pub(super) fn in_parallel<const N: usize, T: Sync, R: Send>(
+    items: &[T],
+    work: impl Fn(&T) -> R + Sync,
+) -> Vec<R> {
     let next = AtomicUsize::new(0);
     let drain =
         || Vec::from_iter(std::iter::from_fn(|| items.get(next.fetch_add(1, Ordering::Relaxed))).map(&work));
-    std::thread::scope(|scope| [(); 2].map(|()| scope.spawn(drain)).into_iter().flat_map(join).collect())
+    std::thread::scope(|scope| [(); N].map(|()| scope.spawn(drain)).into_iter().flat_map(join).collect())
 }
 
 /// Passes a panic on.

@@ -45,7 +45,7 @@ pub(super) fn package() -> Result<(), String> {
     run("env", &cargo.into_iter().chain(package).chain(crates).collect::<Vec<_>>())
 }
 
-/// Lane `fuzz`: the unit tests run the same less often; `cargo xtask fuzz` lets a fuzzer look for more.
+/// Slice `fuzz-seeds`: the unit tests run the same less often; `cargo xtask fuzz` lets a fuzzer look for more.
 pub(super) fn fuzz(factor: usize) -> Result<(), String> {
     Tests::Ordinary("binary(smoke) | (!kind(test) & test(/damage|garbled/))")
         .run(&[&format!("FUZZ_FACTOR={factor}")])

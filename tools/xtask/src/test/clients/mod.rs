@@ -73,7 +73,7 @@ fn ottla(node: &Node) -> Result<Column, String> {
     lines::ottla(&node.address)
 }
 
-/// Lane `kafka`: our clients use only Kafka's protocol. Kafka 3.9 has transactions without KIP-890, and no stable consumer protocol.
+/// Slice `clients-kafka`: our clients use only Kafka's protocol. Kafka 3.9 has transactions without KIP-890, and no stable consumer protocol.
 pub(super) fn against_kafka() -> Result<(), String> {
     let mut settings = script::settings()?;
     settings.extend(RUST_CLIENT_SETTINGS.lines().map(str::to_owned));
