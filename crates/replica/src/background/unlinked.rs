@@ -18,7 +18,7 @@ impl Replica {
         {
             let text = format!(
                 "A segment of {}-{} was removed by another program, and cannot be written back: {error}. The replica takes no writes \
-                 until it can. Its records are lost when this node stops: run `ottla backup create` first",
+                 until it can. Unless another replica is in sync, its records are lost when this node stops: run `ottla backup create` first",
                 self.name, self.index
             );
             lines.push(LogLine { level: Level::Error, text });
