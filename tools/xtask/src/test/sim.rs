@@ -13,12 +13,14 @@ const RELEASE: &str = "target/release-sim/ottla-sim";
 const META_SEEDS: &str = "4";
 /// Seeds whose results must be the same in both builds.
 const BUILD_SEEDS: &str = "50";
+/// Seeds of three nodes that differ for each commit. They can have an authorizer, which the first thousand do not.
+const OWN_SEEDS: &str = "8";
 /// Nodes, and their seeds with a share group.
 const QUEUE_SEEDS: [(&str, &str); 2] = [("1", "25"), ("3", "12")];
 /// Seeds that a commit's own seeds are apart from those of other commits.
 const SEEDS_PER_COMMIT: u64 = 1_000_000;
 
-/// Nodes, and their seeds without further options. Each commit has its own.
+/// Nodes, and their seeds without further options.
 const PLAIN_SEEDS: [(&str, &str); 3] = [("1", "100"), ("3", "40"), ("5", "4")];
 /// Nodes, and how many of the first seeds reach every fault and mark.
 const COVERING_SEEDS: [(&str, &str); 2] = [("1", "200"), ("3", "115")];
@@ -34,9 +36,8 @@ pub(super) fn lane() -> Result<(), String> {
         run(DEV, &["--tier", "--nodes", nodes, "--seeds", seeds])?;
     }
     let from = seeds_of(&capture("git", &["rev-parse", "HEAD"]).unwrap_or_default()).to_string();
-    PLAIN_SEEDS
-        .iter()
-        .try_for_each(|(nodes, seeds)| run(DEV, &["--nodes", nodes, "--seeds", seeds, "--from", &from]))
+    run(DEV, &["--nodes", "3", "--seeds", OWN_SEEDS, "--from", &from])?;
+    PLAIN_SEEDS.iter().try_for_each(|(nodes, seeds)| run(DEV, &["--nodes", nodes, "--seeds", seeds]))
 }
 
 /// Slice `sim-coverage`. A campaign that lacks a fault or a mark continues with new seeds for a while.
