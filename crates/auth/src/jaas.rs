@@ -13,7 +13,6 @@ use alloc::borrow::ToOwned;
 use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
-use core::fmt;
 use core::iter::Peekable;
 use core::str::Chars;
 
@@ -26,16 +25,9 @@ pub struct LoginModule {
 }
 
 /// What is wrong with a JAAS string. It does not quote values, which may be passwords.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("invalid JAAS configuration: {0}")]
 pub struct JaasError(String);
-
-impl fmt::Display for JaasError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "invalid JAAS configuration: {}", self.0)
-    }
-}
-
-impl core::error::Error for JaasError {}
 
 /// What precedes the name of a user of PLAIN in an option.
 const USER_PREFIX: &str = "user_";

@@ -1,22 +1,27 @@
 //! Why a backup, a restore or an import has stopped.
 
 use client::{AdminError, CallError};
+use std::io;
 use std::path::Path;
-use std::{fmt, io};
 use store::{ErrorKind, StoreError};
 
 /// Why an operation has stopped. The text has the cause and the remedy.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BackupError {
     /// A directory, a bucket, a generation or a topic does not exist.
+    #[error("{0}")]
     NotFound(String),
     /// It cannot be done.
+    #[error("{0}")]
     Refused(String),
     /// Files are missing, truncated or changed.
+    #[error("{0}")]
     Damaged(String),
     /// The cluster or the store has not done it in time.
+    #[error("{0}")]
     Unready(String),
     /// A request has failed.
+    #[error(transparent)]
     Admin(AdminError),
 }
 
@@ -31,19 +36,6 @@ pub(crate) fn at(path: &Path) -> impl Fn(io::Error) -> BackupError {
         BackupError::Refused(format!("{}: {error}{remedy}", path.display()))
     }
 }
-
-impl fmt::Display for BackupError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NotFound(text) | Self::Refused(text) | Self::Damaged(text) | Self::Unready(text) => {
-                f.write_str(text)
-            }
-            Self::Admin(error) => error.fmt(f),
-        }
-    }
-}
-
-impl std::error::Error for BackupError {}
 
 impl From<AdminError> for BackupError {
     fn from(error: AdminError) -> Self {

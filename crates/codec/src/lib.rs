@@ -113,19 +113,22 @@ impl fmt::Display for Codec {
 }
 
 /// Why bytes were not compressed or decompressed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CodecError {
     /// The input is not, or not all of, what the codec writes.
+    #[error("not valid {codec} data")]
     Corrupt {
         /// The codec asked for.
         codec: Codec,
     },
     /// There is more output than the caller allows.
+    #[error("decompresses to more than {ceiling} bytes")]
     TooLarge {
         /// Bytes allowed.
         ceiling: u64,
     },
     /// The output is large and out of all proportion to the input.
+    #[error("{input} bytes decompress to at least {output}, more than {RATIO_MAX} times as many")]
     Disproportionate {
         /// Bytes of input.
         input: u64,
@@ -133,6 +136,7 @@ pub enum CodecError {
         output: u64,
     },
     /// The codec has no such level.
+    #[error("{codec} has no level {level}")]
     InvalidLevel {
         /// The codec asked for.
         codec: Codec,
@@ -140,30 +144,12 @@ pub enum CodecError {
         level: i32,
     },
     /// The compressor failed, which means that memory ran out inside it.
+    #[error("{codec} compression failed")]
     Failed {
         /// The codec asked for.
         codec: Codec,
     },
 }
-
-impl fmt::Display for CodecError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Corrupt { codec } => write!(f, "not valid {codec} data"),
-            Self::TooLarge { ceiling } => write!(f, "decompresses to more than {ceiling} bytes"),
-            Self::Disproportionate { input, output } => {
-                write!(
-                    f,
-                    "{input} bytes decompress to at least {output}, more than {RATIO_MAX} times as many"
-                )
-            }
-            Self::InvalidLevel { codec, level } => write!(f, "{codec} has no level {level}"),
-            Self::Failed { codec } => write!(f, "{codec} compression failed"),
-        }
-    }
-}
-
-impl std::error::Error for CodecError {}
 
 impl From<CodecError> for io::Error {
     fn from(error: CodecError) -> Self {

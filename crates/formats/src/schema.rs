@@ -80,7 +80,8 @@ pub struct Difference {
 }
 
 /// Why a record does not fit its schema, or the other way round.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
 pub struct RecordError(pub String);
 
 impl SchemaError {
@@ -120,11 +121,3 @@ impl fmt::Display for Difference {
         f.write_str("}")
     }
 }
-
-impl fmt::Display for RecordError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl std::error::Error for RecordError {}

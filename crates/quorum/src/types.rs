@@ -2,7 +2,6 @@
 
 use crate::entry::{Entry, HardState, Membership, RaftId, SnapshotPoint};
 use bytes::Bytes;
-use core::fmt;
 
 /// The state of a member at its start, read from its disk.
 #[derive(Clone, Debug)]
@@ -23,22 +22,15 @@ pub struct Start {
 }
 
 /// The state on disk is invalid, or contradicts that of the other members. The member must stop.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum QuorumError {
     /// This member's own disk is at fault.
+    #[error("{0}")]
     Invalid(String),
     /// The leader lacks committed entries. A member forgets what was committed when it restarts, so it must not join that quorum again.
+    #[error("{0}")]
     Split(String),
 }
-
-impl fmt::Display for QuorumError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (Self::Invalid(text) | Self::Split(text)) = self;
-        f.write_str(text)
-    }
-}
-
-impl std::error::Error for QuorumError {}
 
 /// Only the leader may propose, and not while it hands over.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

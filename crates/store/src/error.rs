@@ -3,7 +3,6 @@
 use crate::codes::{self, CHECK_CREDENTIALS};
 use object_store::client::HttpError;
 use std::error::Error;
-use std::fmt;
 
 /// The longest cause that is shown. A proxy may respond with a whole page.
 const CAUSE_CHARS_MAX: usize = 300;
@@ -23,7 +22,8 @@ const BROKEN_UPLOADS: [&str; 5] = [
 const OVERLAPS: [&str; 2] = ["<Code>OperationAborted<", "<Code>ConditionalRequestConflict<"];
 
 /// A failed request, or settings that cannot work.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{text}")]
 pub struct StoreError {
     /// What the caller can do about it.
     pub kind: ErrorKind,
@@ -137,14 +137,6 @@ fn summary(response: &str) -> String {
     };
     Vec::from_iter([Some(status), element("Code"), element("Message")].into_iter().flatten()).join(": ")
 }
-
-impl fmt::Display for StoreError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.text)
-    }
-}
-
-impl Error for StoreError {}
 
 #[cfg(test)]
 mod tests {

@@ -7,16 +7,9 @@ use std::fmt;
 use x509::{Chain, Purpose, Refusal};
 
 /// A store that cannot be used: one sentence with the remedy.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
 pub struct TlsError(pub String);
-
-impl fmt::Display for TlsError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl std::error::Error for TlsError {}
 
 /// The bytes of a store and the passwords for it.
 #[derive(Clone, Copy)]

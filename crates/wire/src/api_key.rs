@@ -161,7 +161,8 @@ api_keys! {
 const FIRST_OWN: i16 = 20_000;
 
 /// The key is not one of Kafka's, and not one of our own.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("unknown API key {0}")]
 pub struct UnknownApiKey(
     /// The key.
     pub i16,
@@ -207,14 +208,6 @@ impl fmt::Display for ApiKey {
         f.pad(self.name())
     }
 }
-
-impl fmt::Display for UnknownApiKey {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "unknown API key {}", self.0)
-    }
-}
-
-impl core::error::Error for UnknownApiKey {}
 
 #[cfg(test)]
 mod tests {

@@ -184,7 +184,8 @@ error_codes! {
 }
 
 /// The code is not one of Kafka's.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("unknown error code {0}")]
 pub struct UnknownErrorCode(
     /// The code.
     pub i16,
@@ -232,14 +233,6 @@ impl fmt::Display for ErrorCode {
         f.pad(self.name())
     }
 }
-
-impl fmt::Display for UnknownErrorCode {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "unknown error code {}", self.0)
-    }
-}
-
-impl core::error::Error for UnknownErrorCode {}
 
 #[cfg(test)]
 mod tests {

@@ -18,7 +18,6 @@ use cluster::Image;
 use cluster::placement::{Location, place, rack_count};
 use layout::Partition;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::sync::Arc;
 
 /// The partitions that get other replicas.
@@ -46,21 +45,30 @@ pub struct Move {
 }
 
 /// Why there is no plan.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PlanError {
     /// The topic does not exist.
+    #[error("there is no topic {0}")]
     UnknownTopic(String),
     /// The topic has no partition with this number.
+    #[error("{0} has no partition {1}")]
     UnknownPartition(String, i32),
     /// The broker is not registered.
+    #[error("there is no broker {0}")]
     UnknownBroker(i32),
     /// A chosen broker is fenced, cordoned or not registered.
+    #[error("broker {0} is fenced, cordoned or not registered")]
     UnusableBroker(i32),
     /// No broker but this one takes replicas.
+    #[error("no other broker can take the replicas of broker {0}")]
     NoOtherBroker(i32),
     /// A partition needs this many brokers.
+    #[error("{0} replicas need {0} brokers that take new replicas")]
     TooFewBrokers(usize),
     /// A lower replication factor would have to drop an in-sync replica, or the replica of a rack because it lags.
+    #[error(
+        "{0}-{1} would be in fewer racks, because a replica is out of sync: try again when it has caught up, or drain its broker first"
+    )]
     OutOfSync(String, i32),
 }
 
@@ -224,27 +232,6 @@ impl Move {
         Self { topic, partition: index, now: replicas, then, removing }
     }
 }
-
-impl fmt::Display for PlanError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::UnknownTopic(name) => write!(f, "there is no topic {name}"),
-            Self::UnknownPartition(topic, index) => write!(f, "{topic} has no partition {index}"),
-            Self::UnknownBroker(id) => write!(f, "there is no broker {id}"),
-            Self::UnusableBroker(id) => write!(f, "broker {id} is fenced, cordoned or not registered"),
-            Self::NoOtherBroker(id) => write!(f, "no other broker can take the replicas of broker {id}"),
-            Self::TooFewBrokers(count) => {
-                write!(f, "{count} replicas need {count} brokers that take new replicas")
-            }
-            Self::OutOfSync(topic, partition) => write!(
-                f,
-                "{topic}-{partition} would be in fewer racks, because a replica is out of sync: try again when it has caught up, or drain its broker first"
-            ),
-        }
-    }
-}
-
-impl std::error::Error for PlanError {}
 
 impl<'a> Candidates<'a> {
     fn new(layout: &'a Layout, brokers: impl Iterator<Item = i32>) -> Self {

@@ -12,7 +12,6 @@ use alloc::borrow::ToOwned;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
-use core::fmt;
 use regex_lite::{Captures, Regex};
 
 /// The rules of a listener.
@@ -51,16 +50,9 @@ enum Case {
 }
 
 /// A rule that cannot be used.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
 pub struct RuleError(String);
-
-impl fmt::Display for RuleError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl core::error::Error for RuleError {}
 
 impl PrincipalRules {
     /// Parses the value of `ssl.principal.mapping.rules`.

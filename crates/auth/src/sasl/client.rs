@@ -6,7 +6,6 @@ use crate::secret::Secret;
 use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
-use core::fmt;
 
 /// A user and its password. For OAUTHBEARER, the password is a token, which also contains the name.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,29 +31,18 @@ enum State {
 }
 
 /// Why a client gives up a login.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ClientError {
     /// The server's message cannot be read.
+    #[error("the server's SASL message cannot be read")]
     Malformed,
     /// The server does not have the user's keys.
+    #[error("the server has not proved that it has the user's keys: it may be another server")]
     FalseServer,
     /// The server demands a key derivation that is too weak or takes too long.
+    #[error("the server demands {0} SCRAM iterations")]
     Iterations(u32),
 }
-
-impl fmt::Display for ClientError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Malformed => f.write_str("the server's SASL message cannot be read"),
-            Self::FalseServer => {
-                f.write_str("the server has not proved that it has the user's keys: it may be another server")
-            }
-            Self::Iterations(count) => write!(f, "the server demands {count} SCRAM iterations"),
-        }
-    }
-}
-
-impl core::error::Error for ClientError {}
 
 impl Client {
     /// A login that has not begun. `nonce` is random; only SCRAM uses it. `None` for GSSAPI, which has no password: see

@@ -116,16 +116,9 @@ impl Levels {
 }
 
 /// The reason why a text is not a list of levels.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
 pub struct LevelsError(String);
-
-impl fmt::Display for LevelsError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl std::error::Error for LevelsError {}
 
 impl FromStr for Levels {
     type Err = LevelsError;

@@ -20,7 +20,6 @@ use seglog::dir::{Flushed, LogDir};
 use seglog::disk::{Disk, DiskError};
 use seglog::stopped::StoppedError;
 use seglog::{AppendError, Log, LogConfig, OpenLogError, Origin, PartitionName};
-use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 use wire::record::{Batch, BatchBuilder, BatchMeta, CheckedBatches, RecordFields, Records};
 
@@ -29,40 +28,30 @@ pub(crate) const METADATA_TOPIC: &str = "__cluster_metadata";
 /// The id that Kafka gives to its topic.
 const TOPIC_ID: TopicId = TopicId(Uuid([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1]));
 /// Why the metadata cannot be read or written.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum StoreError {
     /// The log cannot be opened.
+    #[error(transparent)]
     Open(OpenLogError),
     /// The log cannot be written.
+    #[error(transparent)]
     Append(AppendError),
     /// The log cannot be read.
+    #[error("{0}")]
     Scan(String),
     /// A small file cannot be read or written.
+    #[error(transparent)]
     Disk(DiskError),
     /// A small file is damaged, or of a version that this program does not know.
+    #[error("'{0}' is damaged or of a later version of this program")]
     Damaged(&'static str),
     /// Something was missing to flush the log: room on the disk, memory, open files.
+    #[error("the metadata log cannot be flushed for want of disk space, memory or open files")]
     NotFlushed,
     /// The node has found its quorum without committed entries. This has the remedy.
+    #[error("{0}")]
     Split(String),
 }
-
-impl fmt::Display for StoreError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Open(error) => error.fmt(f),
-            Self::Append(error) => error.fmt(f),
-            Self::Scan(text) | Self::Split(text) => f.write_str(text),
-            Self::Disk(error) => error.fmt(f),
-            Self::Damaged(file) => write!(f, "'{file}' is damaged or of a later version of this program"),
-            Self::NotFlushed => {
-                f.write_str("the metadata log cannot be flushed for want of disk space, memory or open files")
-            }
-        }
-    }
-}
-
-impl std::error::Error for StoreError {}
 
 impl StoreError {
     /// True when the disk is full or something else is missing: nothing is lost, and the same write may succeed later.

@@ -83,16 +83,9 @@ impl fmt::Display for Address {
 }
 
 /// The text is not `host:port`.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0:?} is not HOST:PORT, for instance 127.0.0.1:9092")]
 pub struct ParseAddressError(String);
-
-impl fmt::Display for ParseAddressError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?} is not HOST:PORT, for instance 127.0.0.1:9092", self.0)
-    }
-}
-
-impl std::error::Error for ParseAddressError {}
 
 impl std::str::FromStr for Address {
     type Err = ParseAddressError;

@@ -14,7 +14,6 @@ use rustls::pki_types::ServerName;
 use rustls::{CertificateError, ClientConfig, Error};
 use settings::Settings;
 use std::collections::BTreeMap;
-use std::fmt;
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -101,16 +100,9 @@ async fn with_ticket(identity: kerberos::Identity, service: String, host: String
 }
 
 /// Settings by which no secure connection can be made: one sentence with the remedy.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
 pub struct SecurityError(pub String);
-
-impl fmt::Display for SecurityError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl std::error::Error for SecurityError {}
 
 impl From<tls::TlsError> for SecurityError {
     fn from(error: tls::TlsError) -> Self {

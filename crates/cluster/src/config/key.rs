@@ -101,16 +101,9 @@ pub enum Effect {
 }
 
 /// A value that does not fit its key. The text is for the operator.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
 pub struct ConfigError(pub String);
-
-impl core::fmt::Display for ConfigError {
-    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl core::error::Error for ConfigError {}
 
 #[expect(clippy::too_many_arguments, reason = "one argument per column of the table")]
 pub(super) const fn row(

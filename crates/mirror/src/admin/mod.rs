@@ -15,41 +15,33 @@ pub use target::{is_copy, link, links, status};
 pub use verify::{Verified, Verifier};
 
 use client::{AdminError, CallError, ProduceError, SendError};
-use std::fmt;
 use std::time::Duration;
 
 /// How often the state is looked at.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
 /// Why something was not done.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MirrorError {
     /// There is no such link or topic.
+    #[error("{0}")]
     NotFound(String),
     /// It cannot be done.
+    #[error("{0}")]
     Refused(String),
     /// It could not be done in time.
+    #[error("{0}")]
     Unready(String),
     /// A request has failed.
+    #[error(transparent)]
     Admin(AdminError),
     /// A record could not be written.
+    #[error(transparent)]
     Produce(ProduceError),
 }
 
 /// The result of something that can fail.
 pub type Outcome<T = ()> = Result<T, MirrorError>;
-
-impl fmt::Display for MirrorError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NotFound(text) | Self::Refused(text) | Self::Unready(text) => f.write_str(text),
-            Self::Admin(error) => error.fmt(f),
-            Self::Produce(error) => error.fmt(f),
-        }
-    }
-}
-
-impl std::error::Error for MirrorError {}
 
 impl From<AdminError> for MirrorError {
     fn from(error: AdminError) -> Self {

@@ -41,7 +41,6 @@ use crate::text::{self, DirIdentity, Offsets};
 use base::{EndOffset, planted};
 use fence::Fence;
 use reserve::Reserve;
-use std::fmt;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
@@ -99,23 +98,28 @@ struct Imported {
 }
 
 /// Why a directory cannot be opened.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OpenDirError {
     /// Another process has it.
+    #[error("the data directory is in use by another process")]
     Locked,
     /// A flush failed in this boot of the machine.
+    #[error("a flush failed in this boot of the machine; reboot, or check the disk and remove 'fenced'")]
     Fenced,
     /// Written by a later version of this program.
+    #[error("the data directory has format {version}, which this version does not know")]
     UnknownFormat {
         /// The version found.
         version: u32,
     },
     /// A small file is there and cannot be understood.
+    #[error("'{file}' in the data directory is damaged")]
     Damaged {
         /// Its name.
         file: &'static str,
     },
     /// The disk failed.
+    #[error(transparent)]
     Disk(DiskError),
 }
 
@@ -481,21 +485,3 @@ impl From<DiskError> for OpenDirError {
         if error.kind == DiskErrorKind::Locked { Self::Locked } else { Self::Disk(error) }
     }
 }
-
-impl fmt::Display for OpenDirError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Locked => f.write_str("the data directory is in use by another process"),
-            Self::Fenced => f.write_str(
-                "a flush failed in this boot of the machine; reboot, or check the disk and remove 'fenced'",
-            ),
-            Self::UnknownFormat { version } => {
-                write!(f, "the data directory has format {version}, which this version does not know")
-            }
-            Self::Damaged { file } => write!(f, "'{file}' in the data directory is damaged"),
-            Self::Disk(error) => fmt::Display::fmt(error, f),
-        }
-    }
-}
-
-impl std::error::Error for OpenDirError {}

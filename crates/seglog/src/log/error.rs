@@ -47,25 +47,30 @@ pub enum LogDamage {
 }
 
 /// Why a log cannot be created or opened.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OpenLogError {
     /// The partition directory belongs to another topic of the same name.
+    #[error("the directory belongs to the topic with id {found}")]
     WrongTopic {
         /// The topic that the directory belongs to.
         found: TopicId,
     },
     /// Durable data is missing or damaged. Nothing was changed; the log has to be restored from another replica (B9).
+    #[error("{0}")]
     Damaged(LogDamage),
     /// The data directory is fenced.
+    #[error("the data directory is fenced")]
     Fenced,
     /// The disk failed.
+    #[error(transparent)]
     Disk(DiskError),
 }
 
 /// Why an append is refused. Nothing was written, or what was written has been cut off again.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AppendError {
     /// A batch is larger than `max.message.bytes` (`MESSAGE_TOO_LARGE`).
+    #[error("batch of {bytes} bytes exceeds the maximum of {max}")]
     BatchTooLarge {
         /// Bytes of the batch.
         bytes: u64,
@@ -73,6 +78,7 @@ pub enum AppendError {
         max: u32,
     },
     /// All batches together are larger than a segment (`RECORD_LIST_TOO_LARGE`).
+    #[error("batches of {bytes} bytes exceed a segment of {max}")]
     BatchesTooLarge {
         /// Bytes of the batches.
         bytes: u64,
@@ -80,8 +86,10 @@ pub enum AppendError {
         max: u32,
     },
     /// The producer's state does not allow it.
+    #[error(transparent)]
     Producer(ProducerError),
     /// What a leader sent does not follow the end of the log.
+    #[error("batch at offset {found} does not follow the log's end {expected}")]
     UnexpectedOffset {
         /// The end of the log.
         expected: EndOffset,
@@ -89,17 +97,21 @@ pub enum AppendError {
         found: i64,
     },
     /// The disk is full, or something else is missing to write now (a retriable error, such as `KAFKA_STORAGE_ERROR`).
+    #[error(transparent)]
     Unavailable(DiskError),
     /// The data directory is fenced (`KAFKA_STORAGE_ERROR`): nothing is acknowledged any more (B1, B2).
+    #[error("the data directory is fenced: {0}")]
     Fenced(DiskError),
     /// The last flush before a shutdown has begun (`NOT_LEADER_OR_FOLLOWER`).
+    #[error("the node is shutting down")]
     ShuttingDown,
 }
 
 /// Why a read is refused.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReadError {
     /// Before the start or after the end (`OFFSET_OUT_OF_RANGE`).
+    #[error("offset is not within {start} and {end}")]
     OutOfRange {
         /// The first offset that can be read.
         start: EndOffset,
@@ -107,8 +119,10 @@ pub enum ReadError {
         end: EndOffset,
     },
     /// The log is damaged there.
+    #[error("{0}")]
     Damaged(LogDamage),
     /// The disk failed.
+    #[error(transparent)]
     Disk(DiskError),
 }
 
@@ -175,48 +189,3 @@ impl fmt::Display for LogDamage {
         }
     }
 }
-
-impl fmt::Display for OpenLogError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::WrongTopic { found } => write!(f, "the directory belongs to the topic with id {found}"),
-            Self::Damaged(damage) => fmt::Display::fmt(damage, f),
-            Self::Fenced => f.write_str("the data directory is fenced"),
-            Self::Disk(error) => fmt::Display::fmt(error, f),
-        }
-    }
-}
-
-impl fmt::Display for AppendError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::BatchTooLarge { bytes, max } => {
-                write!(f, "batch of {bytes} bytes exceeds the maximum of {max}")
-            }
-            Self::BatchesTooLarge { bytes, max } => {
-                write!(f, "batches of {bytes} bytes exceed a segment of {max}")
-            }
-            Self::Producer(error) => fmt::Display::fmt(error, f),
-            Self::UnexpectedOffset { expected, found } => {
-                write!(f, "batch at offset {found} does not follow the log's end {expected}")
-            }
-            Self::ShuttingDown => f.write_str("the node is shutting down"),
-            Self::Unavailable(error) => fmt::Display::fmt(error, f),
-            Self::Fenced(cause) => write!(f, "the data directory is fenced: {cause}"),
-        }
-    }
-}
-
-impl fmt::Display for ReadError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::OutOfRange { start, end } => write!(f, "offset is not within {start} and {end}"),
-            Self::Damaged(damage) => fmt::Display::fmt(damage, f),
-            Self::Disk(error) => fmt::Display::fmt(error, f),
-        }
-    }
-}
-
-impl std::error::Error for OpenLogError {}
-impl std::error::Error for AppendError {}
-impl std::error::Error for ReadError {}

@@ -17,7 +17,6 @@ pub use transactions::OpenTransaction;
 use crate::aborted::AbortedTransaction;
 use base::{LastOffset, ProducerEpoch, ProducerId, Span, Timestamp, hit, planted};
 use std::collections::BTreeMap;
-use std::fmt;
 use transactions::Transactions;
 use wire::record::{BatchHeader, EndTxn, EndTxnMarker, NO_PRODUCER_EPOCH};
 
@@ -80,9 +79,10 @@ pub enum Verdict {
 }
 
 /// Why a producer's batch is refused.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProducerError {
     /// An older epoch than the last one, or a late marker of an earlier transaction (`INVALID_PRODUCER_EPOCH`).
+    #[error("producer epoch {} came too late, the current one is {}", .sent.0, .current.0)]
     InvalidEpoch {
         /// In the batch.
         sent: ProducerEpoch,
@@ -90,6 +90,7 @@ pub enum ProducerError {
         current: ProducerEpoch,
     },
     /// A gap, or a repetition of which it is not known whether it is in the log (`OUT_OF_ORDER_SEQUENCE_NUMBER`).
+    #[error("sequence {sent} does not follow {last}")]
     OutOfOrder {
         /// First sequence of the batch.
         sent: i32,
@@ -98,6 +99,7 @@ pub enum ProducerError {
     },
     /// A repetition of a batch that is in the log, but no longer remembered (`DUPLICATE_SEQUENCE_NUMBER`). A producer sends
     /// it after a change of leader: the new leader had the batches for which it still waited, and took later ones.
+    #[error("the batch with sequence {sent} is in the log already, before offset {before}")]
     AlreadyStored {
         /// First sequence of the batch.
         sent: i32,
@@ -106,13 +108,16 @@ pub enum ProducerError {
     },
     /// The producer is unknown and does not begin at zero, although it has to (`OUT_OF_ORDER_SEQUENCE_NUMBER`;
     /// KIP-890).
+    #[error("unknown producer begins with sequence {sent} instead of 0")]
     UnknownProducer {
         /// First sequence of the batch.
         sent: i32,
     },
     /// Outside of a transaction while one is open, or in another epoch than the open one (`INVALID_TXN_STATE`).
+    #[error("write outside of the producer's open transaction")]
     TransactionOpen,
     /// A marker from a transaction coordinator that another one has replaced (`TRANSACTION_COORDINATOR_FENCED`).
+    #[error("marker from a transaction coordinator of epoch {sent}, the current one is {current}")]
     CoordinatorFenced {
         /// Epoch of the coordinator that sent the marker.
         sent: i32,
@@ -464,29 +469,3 @@ impl ProducerStates {
         self.producers.retain(|_, state| state.txn_first_offset.is_some() || state.last_offset() > limit);
     }
 }
-
-impl fmt::Display for ProducerError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match *self {
-            Self::InvalidEpoch { sent, current } => {
-                write!(f, "producer epoch {} came too late, the current one is {}", sent.0, current.0)
-            }
-            Self::OutOfOrder { sent, last } => write!(f, "sequence {sent} does not follow {last}"),
-            Self::AlreadyStored { sent, before } => {
-                write!(f, "the batch with sequence {sent} is in the log already, before offset {before}")
-            }
-            Self::UnknownProducer { sent } => {
-                write!(f, "unknown producer begins with sequence {sent} instead of 0")
-            }
-            Self::TransactionOpen => f.write_str("write outside of the producer's open transaction"),
-            Self::CoordinatorFenced { sent, current } => {
-                write!(
-                    f,
-                    "marker from a transaction coordinator of epoch {sent}, the current one is {current}"
-                )
-            }
-        }
-    }
-}
-
-impl std::error::Error for ProducerError {}

@@ -17,20 +17,12 @@ pub use validation::{Checked, Validation, validate};
 
 use cluster::config::{ConfigError, Overrides};
 use properties::Dialect;
-use std::fmt;
 use std::path::Path;
 
 /// Settings that cannot be used, with what to do.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
 pub struct SettingsError(pub String);
-
-impl fmt::Display for SettingsError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl std::error::Error for SettingsError {}
 
 impl From<ConfigError> for SettingsError {
     fn from(error: ConfigError) -> Self {

@@ -21,13 +21,16 @@ pub enum Target {
 }
 
 /// Why a request has no response.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum GatewayError {
     /// The broker does not run, cannot be reached, or has not responded in time.
+    #[error("Broker {0} does not respond")]
     Unavailable(BrokerId),
     /// The broker runs an earlier version, which does not support the request.
+    #[error("Broker {0} runs an earlier version, which does not support this request")]
     Unsupported(BrokerId),
     /// The request or the response cannot be read.
+    #[error("The request to broker {0} or its response cannot be read")]
     Malformed(BrokerId),
 }
 
@@ -40,20 +43,6 @@ impl GatewayError {
         }
     }
 }
-
-impl fmt::Display for GatewayError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Unavailable(id) => write!(f, "Broker {id} does not respond"),
-            Self::Unsupported(id) => {
-                write!(f, "Broker {id} runs an earlier version, which does not support this request")
-            }
-            Self::Malformed(id) => write!(f, "The request to broker {id} or its response cannot be read"),
-        }
-    }
-}
-
-impl std::error::Error for GatewayError {}
 
 type Encode = Box<dyn Fn(i16) -> Option<Bytes> + Send>;
 type Callback = Box<dyn FnOnce(Result<GatewayResponse, GatewayError>) + Send>;

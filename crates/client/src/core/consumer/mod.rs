@@ -84,18 +84,22 @@ pub enum ConsumerEvent {
 }
 
 /// Why reading does not go on.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, thiserror::Error)]
 pub enum ConsumeError {
     /// The broker refused.
+    #[error("{}: {}", .0.name(), .0.message())]
     Refused(ErrorCode),
     /// No usable answer came.
+    #[error(transparent)]
     Call(CallError),
     /// The position is outside the log, and the settings forbid to move it.
+    #[error("offset {offset} is outside the log")]
     OutOfRange {
         /// The position.
         offset: EndOffset,
     },
     /// The batch at the position is damaged; to go on, seek beyond it.
+    #[error("damaged batch at offset {offset}: {reason}")]
     Corrupt {
         /// The position.
         offset: EndOffset,
@@ -501,16 +505,3 @@ impl fmt::Display for TopicPartition {
         write!(f, "{}-{}", self.topic, self.partition)
     }
 }
-
-impl fmt::Display for ConsumeError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Refused(code) => write!(f, "{}: {}", code.name(), code.message()),
-            Self::Call(error) => error.fmt(f),
-            Self::OutOfRange { offset } => write!(f, "offset {offset} is outside the log"),
-            Self::Corrupt { offset, reason } => write!(f, "damaged batch at offset {offset}: {reason}"),
-        }
-    }
-}
-
-impl std::error::Error for ConsumeError {}

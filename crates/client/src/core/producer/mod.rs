@@ -122,11 +122,13 @@ pub enum ProduceError {
 }
 
 /// Why a record was not accepted.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, thiserror::Error)]
 pub enum SendError {
     /// The buffer is full: come back when something was delivered. Here is the record.
+    #[error("the producer's buffer is full")]
     BufferFull(Box<ProducerRecord>),
     /// The record is larger than a request may be.
+    #[error("the record takes {bytes} bytes and a request at most {max}")]
     TooLarge {
         /// Its size in bytes.
         bytes: usize,
@@ -364,16 +366,4 @@ impl fmt::Display for ProduceError {
     }
 }
 
-impl fmt::Display for SendError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::BufferFull(_) => f.write_str("the producer's buffer is full"),
-            Self::TooLarge { bytes, max } => {
-                write!(f, "the record takes {bytes} bytes and a request at most {max}")
-            }
-        }
-    }
-}
-
 impl std::error::Error for ProduceError {}
-impl std::error::Error for SendError {}

@@ -11,7 +11,6 @@ use cluster::{Image, PartitionState, Record, Resource, Topic};
 use quorum::RaftId;
 use quorum::lineage::{self, LogPosition, Relation};
 use seglog::stopped::Verified;
-use std::fmt;
 use std::sync::Arc;
 
 /// The operator's choices for a recovery.
@@ -64,23 +63,43 @@ pub struct RecoveredPartition {
 }
 
 /// Why a directory is not recovered, or does not join a recovered quorum. Nothing was changed.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum RecoveryError {
     /// The metadata cannot be read.
+    #[error("the metadata cannot be read: {0}")]
     Store(StoreError),
     /// The node has not received any metadata yet.
+    #[error(
+        "the node has not received the metadata of its cluster: recover another node, or use that node's metadata with --metadata-from"
+    )]
     NoMetadata,
     /// Entries of the node's metadata are lost, and another node may have them.
+    #[error(
+        "the metadata are damaged: use those of another node with --metadata-from. If no other node is left, name all other brokers with --lost"
+    )]
     Damaged,
     /// So are entries of the other metadata.
+    #[error("the metadata of --metadata-from are damaged: use those of another node")]
     SourceDamaged,
     /// The other metadata are older than the node's own.
+    #[error(
+        "the node's own metadata are newer: leave out --metadata-from. If its disk was restored from a snapshot, add --discard-newer-metadata instead"
+    )]
     SourceOlder,
     /// The other metadata, or the quorum to join, are of another cluster.
+    #[error("the directory belongs to another cluster, or to a later recovery of this one")]
     OtherCluster,
     /// The node has run in a quorum that another recovery has made.
+    #[error(
+        "the two nodes have run in different quorums since a recovery, and their histories cannot be merged: keep one of them, and start the other with an empty data directory"
+    )]
     Diverged,
     /// The node has metadata that the quorum to join lacks.
+    #[error(
+        "the node has newer metadata ({own}) than the recovery has kept ({kept}). If the recovered node has not been started, recover it again with \
+         --metadata-from and a copy of these. Otherwise add --discard-newer-metadata: the later changes are lost, and this node deletes the replicas \
+         that they have moved to it"
+    )]
     Newer {
         /// The node's last entry.
         own: LogPosition,
@@ -88,6 +107,11 @@ pub enum RecoveryError {
         kept: LogPosition,
     },
     /// The node has entries of an earlier term that the quorum to join lacks. They may have been committed.
+    #[error(
+        "the node has metadata ({own}) that the recovery has not kept ({kept}). If the recovered node's disk was restored from a snapshot, do not \
+         start it: recover it again with `--metadata-from THIS_NODE --discard-newer-metadata`. Otherwise these entries were never committed: \
+         add --discard-newer-metadata"
+    )]
     Conflicting {
         /// The node's last entry.
         own: LogPosition,
@@ -95,8 +119,13 @@ pub enum RecoveryError {
         kept: LogPosition,
     },
     /// A broker that is named as lost is this one, or not registered.
+    #[error("--lost names {0}, which is not another broker of the cluster")]
     NoOtherBroker(BrokerId),
     /// The node is the only voter already, and a broker that is named as lost is still in sync or eligible.
+    #[error(
+        "the node is already the only voter, and --lost cannot give up broker {0} afterwards: start the node, and set \
+         unclean.leader.election.enable=true for the topics that stay without a leader"
+    )]
     NotLost(BrokerId),
 }
 
@@ -272,43 +301,3 @@ impl From<StoreError> for RecoveryError {
         Self::Store(error)
     }
 }
-
-impl fmt::Display for RecoveryError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Store(error) => write!(f, "the metadata cannot be read: {error}"),
-            Self::NoMetadata => f.write_str(
-                "the node has not received the metadata of its cluster: recover another node, or use that node's metadata with --metadata-from",
-            ),
-            Self::Damaged => f.write_str(
-                "the metadata are damaged: use those of another node with --metadata-from. If no other node is left, name all other brokers with --lost",
-            ),
-            Self::SourceDamaged => f.write_str("the metadata of --metadata-from are damaged: use those of another node"),
-            Self::SourceOlder => f.write_str("the node's own metadata are newer: leave out --metadata-from. If its disk was restored from a snapshot, add --discard-newer-metadata instead"),
-            Self::OtherCluster => f.write_str("the directory belongs to another cluster, or to a later recovery of this one"),
-            Self::Diverged => f.write_str(
-                "the two nodes have run in different quorums since a recovery, and their histories cannot be merged: keep one of them, and start the other with an empty data directory",
-            ),
-            Self::Newer { own, kept } => write!(
-                f,
-                "the node has newer metadata ({own}) than the recovery has kept ({kept}). If the recovered node has not been started, recover it again with \
-                 --metadata-from and a copy of these. Otherwise add --discard-newer-metadata: the later changes are lost, and this node deletes the replicas \
-                 that they have moved to it"
-            ),
-            Self::Conflicting { own, kept } => write!(
-                f,
-                "the node has metadata ({own}) that the recovery has not kept ({kept}). If the recovered node's disk was restored from a snapshot, do not \
-                 start it: recover it again with `--metadata-from THIS_NODE --discard-newer-metadata`. Otherwise these entries were never committed: \
-                 add --discard-newer-metadata"
-            ),
-            Self::NoOtherBroker(id) => write!(f, "--lost names {id}, which is not another broker of the cluster"),
-            Self::NotLost(id) => write!(
-                f,
-                "the node is already the only voter, and --lost cannot give up broker {id} afterwards: start the node, and set \
-                 unclean.leader.election.enable=true for the topics that stay without a leader"
-            ),
-        }
-    }
-}
-
-impl std::error::Error for RecoveryError {}

@@ -1,23 +1,30 @@
 //! Why a transaction has not committed.
 
 use crate::core::producer::{ProduceError, SendError};
-use std::fmt;
 
 /// An error of a transactional producer. After a [fatal](Self::is_fatal) one, every call returns it again.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum TransactionError {
     /// The record was not accepted. The transaction can still commit without it.
+    #[error(transparent)]
     Send(SendError),
     /// A record or an offset has failed, and the transaction is aborted. The producer can begin the next one.
+    #[error("the transaction is aborted: {0}")]
     Aborted(ProduceError),
     /// An abort came too late: a commit whose future was dropped has succeeded. The producer can begin the next transaction.
+    #[error("the transaction is committed already")]
     AlreadyCommitted,
     /// A newer producer has the same transactional id, or the transaction has timed out. It is not committed.
+    #[error(
+        "the producer is fenced: a newer one has the same transactional id, or the transaction has timed out"
+    )]
     Fenced,
     /// The transaction may or may not be committed. That is decided once a new producer with the same id has initialized.
+    #[error("it is unknown whether the transaction is committed: {0}")]
     OutcomeUnknown(ProduceError),
     /// The coordinator has rejected the producer, or has not responded. The transaction is not committed.
+    #[error("the transactional producer has failed: {0}")]
     Failed(ProduceError),
 }
 
@@ -28,20 +35,3 @@ impl TransactionError {
         !matches!(self, Self::Send(_) | Self::Aborted(_) | Self::AlreadyCommitted)
     }
 }
-
-impl fmt::Display for TransactionError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Send(error) => error.fmt(f),
-            Self::Aborted(error) => write!(f, "the transaction is aborted: {error}"),
-            Self::AlreadyCommitted => f.write_str("the transaction is committed already"),
-            Self::Fenced => f.write_str(
-                "the producer is fenced: a newer one has the same transactional id, or the transaction has timed out",
-            ),
-            Self::OutcomeUnknown(error) => write!(f, "it is unknown whether the transaction is committed: {error}"),
-            Self::Failed(error) => write!(f, "the transactional producer has failed: {error}"),
-        }
-    }
-}
-
-impl std::error::Error for TransactionError {}
