@@ -1,9 +1,11 @@
 //! Lists: filtered, sorted and divided into pages here, because a browser should not load 10,000 rows for 40.
 
+use super::plan;
 use crate::http::problem::Problem;
 use crate::http::query::Query;
 use crate::state::Missing;
-use serde_json::{Map, Value, json};
+use serde::Serialize;
+use serde_json::{Map, Value};
 use std::cmp::Ordering;
 
 /// The rows of a page without a wish, and at most.
@@ -37,6 +39,23 @@ pub(crate) struct Part<R> {
     shown: usize,
     next: Option<usize>,
     only: Map<String, Value>,
+}
+
+/// The response with a part of a list.
+#[derive(Serialize)]
+struct Page<'a, S> {
+    /// All rows that the user may see.
+    total: usize,
+    /// The rows that match.
+    shown: usize,
+    rows: &'a [S],
+    /// The number of rows for each value of `only`.
+    only: &'a Map<String, Value>,
+    missing: &'a Missing,
+    at: i64,
+    /// Where the next page begins.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next: Option<String>,
 }
 
 /// Selects the rows of a page by `q`, `only`, `sort`, `limit` and `after`.
@@ -77,14 +96,9 @@ pub(crate) fn part<R: Row>(mut rows: Vec<R>, query: &Query) -> Result<Part<R>, P
 }
 
 impl<R> Part<R> {
-    pub(crate) fn json(&self, rows: Vec<Value>, missing: &Missing, at: i64) -> Value {
-        let mut list = json!({
-            "total": self.total, "shown": self.shown, "rows": rows, "only": self.only, "missing": missing, "at": at,
-        });
-        if let Some(next) = self.next {
-            list["next"] = next.to_string().into();
-        }
-        list
+    pub(crate) fn json(&self, rows: &[impl Serialize], missing: &Missing, at: i64) -> Value {
+        let next = self.next.map(|next| next.to_string());
+        plan::json(&Page { total: self.total, shown: self.shown, rows, only: &self.only, missing, at, next })
     }
 }
 

@@ -2,10 +2,12 @@
 
 use super::groups::GroupRow;
 use super::list::Row as _;
+use super::plan;
 use crate::http::problem::Problem;
 use crate::http::query::Query;
 use crate::node::Cluster;
 use crate::session::Session;
+use crate::state::Missing;
 use crate::state::facts::Layout;
 use crate::state::figures::Figures;
 use crate::state::load::Rate;
@@ -15,6 +17,7 @@ use base64::prelude::BASE64_STANDARD;
 use broker::health::{Check, NodeFinding};
 use broker::{CLUSTER_NAME, Operation, ResourceType};
 use cluster::{Image, Topic};
+use serde::Serialize;
 use serde_json::{Value, json};
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -42,6 +45,45 @@ struct Partitions {
     /// Fewer replicas are in sync than there are.
     lacking: usize,
     refusing: usize,
+}
+
+/// The response to `GET cluster`.
+#[derive(Serialize)]
+struct Picture<'a> {
+    /// The offset of the metadata.
+    offset: u64,
+    brokers: Vec<BrokerRow<'a>>,
+    /// The [`powers`] of all partitions in Base64.
+    load: String,
+    missing: &'a Missing,
+    at: i64,
+    /// Left out if the page already has the metadata at this offset.
+    #[serde(flatten)]
+    placement: Option<Placement>,
+}
+
+#[derive(Serialize)]
+struct BrokerRow<'a> {
+    id: i32,
+    rack: Option<&'a str>,
+    gone_since: Option<i64>,
+    /// The used bytes and the total.
+    disk: Option<(i64, i64)>,
+    #[serde(rename = "in")]
+    bytes_in: Option<f64>,
+    controller: bool,
+}
+
+/// The topics, and the [`Layout`] of their partitions in Base64.
+#[derive(Serialize)]
+struct Placement {
+    topics: Vec<String>,
+    partitions: Vec<usize>,
+    min_isr: Vec<usize>,
+    width: usize,
+    replicas: String,
+    leader: String,
+    isr: String,
 }
 
 /// `GET health`.
@@ -243,27 +285,23 @@ pub(crate) async fn picture<C: Cluster>(session: &Session<C>, query: &Query) -> 
     let topics = session.topics(&image);
     let controller = crate::api::brokers::quorum(session).await.map(|quorum| quorum.leader);
     let now = session.cluster.now().wall.0;
-    let brokers = image.brokers().map(|broker| {
-        json!({
-            "id": broker.id.0,
-            "rack": broker.rack,
-            "gone_since": broker.fenced.then(|| session.shared.changes.gone_since(broker.id).unwrap_or(now)),
-            "disk": load.disks.get(&broker.id),
-            "in": load.written.get(&broker.id),
-            "controller": controller == Some(broker.id),
-        })
+    let is_unchanged = query.number::<u64>("since")? == Some(image.index);
+    let brokers = image.brokers().map(|broker| BrokerRow {
+        id: broker.id.0,
+        rack: broker.rack.as_deref(),
+        gone_since: broker.fenced.then(|| session.shared.changes.gone_since(broker.id).unwrap_or(now)),
+        disk: load.disks.get(&broker.id).copied(),
+        bytes_in: load.written.get(&broker.id).copied(),
+        controller: controller == Some(broker.id),
     });
-    let mut body = json!({
-        "offset": image.index,
-        "brokers": brokers.collect::<Vec<_>>(),
-        "load": BASE64_STANDARD.encode(powers(topics.iter().flat_map(|topic| load.rates(topic)))),
-        "missing": load.missing,
-        "at": now,
-    });
-    if query.number::<u64>("since")? != Some(image.index) {
-        add_partitions(&mut body, session, (&image, &topics));
-    }
-    Ok(body)
+    Ok(plan::json(&Picture {
+        offset: image.index,
+        brokers: brokers.collect(),
+        load: BASE64_STANDARD.encode(powers(topics.iter().flat_map(|topic| load.rates(topic)))),
+        missing: &load.missing,
+        at: now,
+        placement: (!is_unchanged).then(|| placement(session, &image, &topics)),
+    }))
 }
 
 /// The power of ten of the bytes per second of each partition, two in a byte.
@@ -278,30 +316,26 @@ fn powers(rates: impl Iterator<Item = Rate>) -> Vec<u8> {
     all.chunks(2).map(|pair| pair[0] | (pair.get(1).copied().unwrap_or(0) << 4)).collect()
 }
 
-fn add_partitions<C: Cluster>(
-    body: &mut Value,
-    session: &Session<C>,
-    (image, topics): (&Image, &[&Arc<Topic>]),
-) {
+fn placement<C: Cluster>(session: &Session<C>, image: &Image, topics: &[&Arc<Topic>]) -> Placement {
     let facts = session.facts(image);
     let layout = if topics.len() == image.topic_count() {
         facts.layout.get_or_init(|| Layout::new(topics))
     } else {
         &Layout::new(topics)
     };
-    body["topics"] = topics.iter().map(|topic| &*topic.name).collect();
-    body["partitions"] = topics.iter().map(|topic| topic.partitions.len()).collect();
-    body["min_isr"] = topics
-        .iter()
-        .map(|topic| {
-            let facts = facts.of(&topic.name);
-            topic.partitions.iter().map(|state| facts.required(state)).min().unwrap_or(1)
-        })
-        .collect();
-    body["width"] = layout.width.into();
-    body["replicas"] = BASE64_STANDARD.encode(&layout.replicas).into();
-    body["leader"] = BASE64_STANDARD.encode(&layout.leaders).into();
-    body["isr"] = BASE64_STANDARD.encode(&layout.in_sync).into();
+    let min_isr = topics.iter().map(|topic| {
+        let facts = facts.of(&topic.name);
+        topic.partitions.iter().map(|state| facts.required(state)).min().unwrap_or(1)
+    });
+    Placement {
+        topics: topics.iter().map(|topic| topic.name.to_string()).collect(),
+        partitions: topics.iter().map(|topic| topic.partitions.len()).collect(),
+        min_isr: min_isr.collect(),
+        width: layout.width,
+        replicas: BASE64_STANDARD.encode(&layout.replicas),
+        leader: BASE64_STANDARD.encode(&layout.leaders),
+        isr: BASE64_STANDARD.encode(&layout.in_sync),
+    }
 }
 
 /// `GET cluster/changes`. Partitions are numbered as in the picture.

@@ -19,8 +19,9 @@ use crate::state::load::{Load, number};
 use crate::state::trend::Trend;
 use crate::state::written::Position;
 use cluster::Image;
+use serde::Serialize;
 use serde_json::{Value, json};
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 /// More than any lag.
@@ -28,6 +29,45 @@ const LAG_MAX: f64 = 1e15;
 
 /// A group in a list.
 pub(crate) type GroupRow = Arc<Group>;
+
+/// A group in a response.
+#[derive(Serialize)]
+struct GroupSummary {
+    name: String,
+    #[serde(rename = "type")]
+    kind: String,
+    state: String,
+    members: Members,
+    topics: Vec<String>,
+    /// In records. `None` if the lag in any partition is unknown.
+    lag: Option<i64>,
+    /// How long ago the next record was written.
+    lag_s: Option<f64>,
+    trend: Option<&'static str>,
+    /// The number of partitions in which the group is stalled.
+    stands: usize,
+    /// The seconds until the group has caught up.
+    done_s: Option<f64>,
+    /// The seconds until unread records are deleted.
+    expires_s: Option<f64>,
+}
+
+/// Lists of groups have the number of members. The response for one group has the members themselves.
+#[derive(Serialize)]
+#[serde(untagged)]
+enum Members {
+    Count(Option<usize>),
+    Listed(Vec<Member>),
+}
+
+/// A member with the partitions that it reads.
+#[derive(Serialize)]
+struct Member {
+    id: String,
+    client: String,
+    host: String,
+    partitions: BTreeMap<String, Vec<i32>>,
+}
 
 impl Row for GroupRow {
     const ONLY: &'static [(&'static str, fn(&Self) -> bool)] = &[
@@ -67,27 +107,36 @@ impl Row for GroupRow {
 
 impl<C: Cluster> Session<C> {
     /// The rows of a page with what costs more: members and the lag in time.
-    pub(crate) async fn group_json(
+    async fn group_summaries(
         &self,
         rows: &[GroupRow],
         load: &Load,
         missing: &mut Missing,
-    ) -> Vec<Value> {
+    ) -> Vec<GroupSummary> {
         let image = self.cluster.image();
         let facts = self.facts(&image);
         let members = self.member_counts(rows, missing).await;
         let wanted = rows.iter().flat_map(|row| behind(row, &image, load));
         let times = self.appended_at(&image, load, wanted.collect()).await;
-        let json = |row: &GroupRow| {
-            let lag_ms = lag_ms(row, (&image, load), &times, load.taken_at);
-            let mut json = row_json(row, members.get(&*row.id).copied(), lag_ms, &facts);
-            if row.offsets.iter().any(|at| lag(&image, load, at).is_none()) {
-                json["lag"] = Value::Null;
-                json["lag_s"] = Value::Null;
+        let summary = |group: &GroupRow| {
+            let lag_s = lag_ms(group, (&image, load), &times, load.taken_at).map(|lag| number(lag) / 1_000.0);
+            let is_lag_known = group.offsets.iter().all(|at| lag(&image, load, at).is_some());
+            let count = members.get(&*group.id).copied().or_else(|| group.is_empty().then_some(0));
+            GroupSummary {
+                name: group.id.clone(),
+                kind: group.kind.clone(),
+                state: group.state.clone(),
+                members: Members::Count(count),
+                topics: group.topics().map(str::to_owned).collect(),
+                lag: is_lag_known.then_some(group.lag),
+                lag_s: lag_s.filter(|_| is_lag_known),
+                trend: group.trend.name(),
+                stands: group.trend.stands_in(),
+                done_s: group.trend.done_in(),
+                expires_s: expires(&facts, group.topics(), lag_s),
             }
-            json
         };
-        rows.iter().map(json).collect()
+        rows.iter().map(summary).collect()
     }
 }
 
@@ -116,31 +165,13 @@ fn expires<'a>(facts: &Facts, topics: impl Iterator<Item = &'a str>, lag_s: Opti
     Some((number(i64::try_from(kept).ok()?) / 1_000.0 - lag_s?).max(0.0))
 }
 
-fn row_json(group: &Group, members: Option<usize>, lag_ms: Option<i64>, facts: &Facts) -> Value {
-    let topics: Vec<&str> = group.topics().collect();
-    let seconds = |millis: i64| number(millis) / 1_000.0;
-    json!({
-        "name": group.id,
-        "type": group.kind,
-        "state": group.state,
-        "members": members.or_else(|| group.is_empty().then_some(0)),
-        "topics": topics,
-        "lag": group.lag,
-        "lag_s": lag_ms.map(seconds),
-        "trend": group.trend.name(),
-        "stands": group.trend.stands_in(),
-        "done_s": group.trend.done_in(),
-        "expires_s": expires(facts, topics.iter().copied(), lag_ms.map(seconds)),
-    })
-}
-
 /// `GET groups`.
 pub(crate) async fn list<C: Cluster>(session: &Session<C>, query: &Query) -> Result<Value, Problem> {
     let Figures { load, groups } = session.figures().await;
     let part = list::part(groups.all.clone(), query)?;
     let mut missing: Missing = groups.missing.union(&load.missing).copied().collect();
-    let rows = session.group_json(&part.rows, &load, &mut missing).await;
-    Ok(part.json(rows, &missing, load.taken_at))
+    let rows = session.group_summaries(&part.rows, &load, &mut missing).await;
+    Ok(part.json(&rows, &missing, load.taken_at))
 }
 
 /// `GET topics/T/groups`: the groups that read a topic, with their lag in it.
@@ -158,7 +189,7 @@ pub(crate) async fn of_topic<C: Cluster>(session: &Session<C>, name: &str) -> Re
     let mut rows: Vec<GroupRow> = readers.map(only_here).collect();
     rows.sort_by_key(|row| std::cmp::Reverse(row.lag));
     let mut missing: Missing = groups.missing.union(&load.missing).copied().collect();
-    let rows = session.group_json(&rows, &load, &mut missing).await;
+    let rows = session.group_summaries(&rows, &load, &mut missing).await;
     Ok(json!({ "rows": rows, "missing": missing }))
 }
 

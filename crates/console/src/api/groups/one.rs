@@ -1,14 +1,15 @@
 //! One group with its members and partitions.
 
-use super::{GroupRow, expires, lag};
+use super::{GroupRow, GroupSummary, Member, Members, expires, lag};
 use crate::api::plan;
+use crate::api::topics::{ConfigRow, config_rows};
 use crate::http::problem::Problem;
 use crate::http::query::Query;
 use crate::node::Cluster;
 use crate::session::Session;
 use crate::state::Missing;
 use crate::state::figures::Figures;
-use crate::state::groups::Group;
+use crate::state::groups::{Committed, Group};
 use crate::state::load::{Load, number};
 use crate::state::written;
 use admin::queues::{share_partitions, waits_for};
@@ -17,6 +18,7 @@ use broker::{Operation, ResourceType, Target};
 use client::{GroupDescription, SHARE_PROTOCOL};
 use cluster::Image;
 use cluster::config::ResourceKind;
+use serde::Serialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,12 +29,50 @@ use wire::describe_groups::DescribeGroupsRequest;
 use wire::stored::consumer_protocol_from_bytes;
 use wire::{ErrorCode, Str};
 
-/// A member with the partitions that it reads.
-pub(super) struct Member {
-    pub(super) id: String,
-    client: String,
-    host: String,
-    partitions: BTreeMap<String, Vec<i32>>,
+#[derive(Serialize)]
+struct GroupDetails<'a> {
+    #[serde(flatten)]
+    summary: GroupSummary,
+    protocol: String,
+    coordinator: i32,
+    partitions: Vec<PartitionRow<'a>>,
+    #[serde(flatten)]
+    share_group: Option<ShareGroupDetails>,
+    may: Permissions,
+    missing: Missing,
+    at: i64,
+}
+
+#[derive(Serialize)]
+struct PartitionRow<'a> {
+    topic: &'a str,
+    partition: i32,
+    committed: i64,
+    end: Option<i64>,
+    /// In a share group, the records that workers hold.
+    locked: Option<i64>,
+    /// In a share group, the records that wait for a retry, their key or the dead-letter topic.
+    waiting: Option<i64>,
+    waits_for: Option<String>,
+    lag: Option<i64>,
+    lag_s: Option<f64>,
+    /// The seconds until the next record is deleted.
+    expires_s: Option<f64>,
+    member: Option<String>,
+    /// When the committed offset was seen to move.
+    moved_at: Option<i64>,
+}
+
+#[derive(Serialize)]
+struct ShareGroupDetails {
+    /// `None` without `DescribeConfigs` on the group.
+    configs: Option<Vec<ConfigRow>>,
+}
+
+#[derive(Serialize)]
+struct Permissions {
+    reset: bool,
+    delete: bool,
 }
 
 /// `GET groups/G`.
@@ -40,9 +80,9 @@ pub(crate) async fn one<C: Cluster>(session: &Session<C>, name: &str) -> Result<
     let (group, load) = row(session, name).await?;
     let image = session.cluster.image();
     let mut missing: Missing = load.missing.clone();
-    let row_json = session.group_json(std::slice::from_ref(&group), &load, &mut missing).await;
+    let summary = session.group_summaries(std::slice::from_ref(&group), &load, &mut missing).await.remove(0);
     let (protocol, members) = members(session, &group, &image).await?;
-    let position = |at: &crate::state::groups::Committed| -> Option<written::Position> {
+    let position = |at: &Committed| -> Option<written::Position> {
         let is_behind = lag(&image, &load, at).is_some_and(|lag| lag > 0);
         Some((image.topic(&at.topic).filter(|_| is_behind)?.id, at.partition, at.offset))
     };
@@ -53,7 +93,7 @@ pub(crate) async fn one<C: Cluster>(session: &Session<C>, name: &str) -> Result<
         queues = share_partitions(&session.reader(), name, &Vec::from_iter(group.topics())).await?;
     }
     let (facts, now) = (session.facts(&image), session.cluster.now());
-    let partition = |at: &crate::state::groups::Committed| {
+    let partitions = group.offsets.iter().map(|at| {
         let lag = lag(&image, &load, at);
         let written = position(at).and_then(|position| times.get(&position));
         let lag_s = match lag {
@@ -64,49 +104,50 @@ pub(crate) async fn one<C: Cluster>(session: &Session<C>, name: &str) -> Result<
             member.partitions.get(&*at.topic).is_some_and(|own| own.contains(&at.partition))
         };
         let queue = queues.get(&(at.topic.to_string(), at.partition));
-        json!({
-            "topic": &*at.topic,
-            "partition": at.partition,
-            "committed": at.offset,
-            "end": image.topic(&at.topic).and_then(|topic| at.end(topic.id, &load)),
-            "locked": queue.map(|queue| queue.locked),
-            "waiting": queue.map(|queue| queue.waiting),
-            "waits_for": queue.and_then(waits_for),
-            "lag": lag,
-            "lag_s": lag_s,
-            "expires_s": expires(&facts, std::iter::once(&*at.topic), lag_s),
-            "member": members.iter().find(reads).map(|member| &*member.id),
-            "moved_at": at.moved_at(now),
-        })
-    };
-    let member = |member: &Member| json!({ "id": member.id, "client": member.client, "host": member.host, "partitions": member.partitions });
-    let mut body = row_json.into_iter().next().unwrap_or_default();
-    body["protocol"] = protocol.into();
-    body["coordinator"] = group.coordinator.0.into();
-    body["members"] = members.iter().map(member).collect();
-    body["partitions"] = group.offsets.iter().map(partition).collect();
-    if group.kind == SHARE_PROTOCOL {
-        body["configs"] = queue_configs(session, name).await?.into();
-    }
-    let may_change = !session.is_read_only;
-    body["may"] = json!({
-        "reset": may_change && session.may(Operation::Read, ResourceType::Group, name),
-        "delete": may_change && session.may(Operation::Delete, ResourceType::Group, name),
+        PartitionRow {
+            topic: &at.topic,
+            partition: at.partition,
+            committed: at.offset,
+            end: image.topic(&at.topic).and_then(|topic| at.end(topic.id, &load)),
+            locked: queue.map(|queue| queue.locked),
+            waiting: queue.map(|queue| queue.waiting),
+            waits_for: queue.and_then(waits_for),
+            lag,
+            lag_s,
+            expires_s: expires(&facts, std::iter::once(&*at.topic), lag_s),
+            member: members.iter().find(reads).map(|member| member.id.clone()),
+            moved_at: at.moved_at(now),
+        }
     });
-    body["missing"] = json!(missing);
-    body["at"] = load.taken_at.into();
-    Ok(body)
+    let partitions = partitions.collect();
+    let share_group = if group.kind == SHARE_PROTOCOL {
+        Some(ShareGroupDetails { configs: queue_configs(session, name).await? })
+    } else {
+        None
+    };
+    let may_change = |operation| !session.is_read_only && session.may(operation, ResourceType::Group, name);
+    Ok(plan::json(&GroupDetails {
+        summary: GroupSummary { members: Members::Listed(members), ..summary },
+        protocol,
+        coordinator: group.coordinator.0,
+        partitions,
+        share_group,
+        may: Permissions { reset: may_change(Operation::Read), delete: may_change(Operation::Delete) },
+        missing,
+        at: load.taken_at,
+    }))
 }
 
 /// The settings that apply to a share group, if the user may read them.
-async fn queue_configs<C: Cluster>(session: &Session<C>, name: &str) -> Result<Option<Vec<Value>>, Problem> {
+async fn queue_configs<C: Cluster>(
+    session: &Session<C>,
+    name: &str,
+) -> Result<Option<Vec<ConfigRow>>, Problem> {
     if !session.may(Operation::DescribeConfigs, ResourceType::Group, name) {
         return Ok(None);
     }
-    let mut rows = crate::api::topics::config_rows(session, ResourceKind::Group, name).await?;
-    rows.retain(|row| {
-        row["name"].as_str().is_some_and(|key| key.contains("share.") || key.starts_with("errors."))
-    });
+    let mut rows = config_rows(session, ResourceKind::Group, name).await?;
+    rows.retain(|row| row.name.contains("share.") || row.name.starts_with("errors."));
     Ok(Some(rows))
 }
 

@@ -23,7 +23,8 @@ use broker::{CLUSTER_NAME, Operation, ResourceType};
 use cluster::Image;
 use cluster::config::{Mirroring, ResourceKind};
 use mirror::admin::{LinkState, MirrorTopic, Status};
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use wire::describe_mirror_links::DescribeMirrorLinksRequest;
@@ -65,12 +66,13 @@ impl<C: Cluster> Session<C> {
 }
 
 /// A copied topic with its figures.
+#[derive(Serialize)]
 struct CopiedTopic {
     name: String,
     link: String,
     partitions: usize,
     missing: Option<i64>,
-    behind_ms: Option<i64>,
+    behind_s: Option<f64>,
     state: &'static str,
     why: Option<String>,
 }
@@ -88,7 +90,7 @@ impl Row for CopiedTopic {
     fn figure(&self, column: &str) -> Option<f64> {
         match column {
             "missing" => self.missing.map(number),
-            "behind" => self.behind_ms.map(number),
+            "behind" => self.behind_s,
             // Those that need help come first, then those that are furthest behind.
             "need" if self.needs_help() => Some(f64::MAX),
             "need" => Some(self.missing.map_or(0.0, number)),
@@ -116,7 +118,7 @@ impl CopiedTopic {
             link: topic.link.clone(),
             partitions: topic.leaders.len(),
             missing: totals.missing,
-            behind_ms: totals.lag_ms,
+            behind_s: totals.lag_ms.map(seconds),
             why,
             state,
         }
@@ -124,18 +126,6 @@ impl CopiedTopic {
 
     fn needs_help(&self) -> bool {
         matches!(self.state, "failed" | "no_link")
-    }
-
-    fn json(&self) -> Value {
-        json!({
-            "name": &*self.name,
-            "link": self.link,
-            "partitions": self.partitions,
-            "missing": self.missing,
-            "behind_s": self.behind_ms.map(seconds),
-            "state": self.state,
-            "why": self.why,
-        })
     }
 }
 
@@ -163,6 +153,5 @@ pub(crate) async fn topics<C: Cluster>(session: &Session<C>, query: &Query) -> R
         mirrors.status.topics.iter().filter(|(_, topic)| wanted.is_none_or(|wanted| wanted == topic.link));
     let rows = copies.map(|(name, topic)| CopiedTopic::new(&mirrors.status, name, topic));
     let part = list::part(rows.collect(), query)?;
-    let rows = part.rows.iter().map(CopiedTopic::json).collect();
-    Ok(part.json(rows, &mirrors.missing, mirrors.taken_at))
+    Ok(part.json(&part.rows, &mirrors.missing, mirrors.taken_at))
 }

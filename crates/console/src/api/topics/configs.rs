@@ -6,10 +6,27 @@ use crate::node::Cluster;
 use crate::session::Session;
 use broker::Target;
 use cluster::config::ResourceKind;
+use serde::Serialize;
 use serde_json::{Value, json};
 use wire::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
 };
+
+/// A setting of a topic or a group.
+#[derive(Serialize)]
+pub(crate) struct ConfigRow {
+    pub(crate) name: String,
+    value: Option<String>,
+    /// The value that would apply without the resource's own value.
+    default: Option<String>,
+    source: &'static str,
+    /// The documentation of the setting.
+    says: Option<String>,
+    #[serde(rename = "type")]
+    kind: &'static str,
+    read_only: bool,
+    secret: bool,
+}
 
 /// `GET topics/T/configs`.
 pub(crate) async fn configs<C: Cluster>(session: &Session<C>, name: &str) -> Result<Value, Problem> {
@@ -22,7 +39,7 @@ pub(crate) async fn config_rows<C: Cluster>(
     session: &Session<C>,
     kind: ResourceKind,
     name: &str,
-) -> Result<Vec<Value>, Problem> {
+) -> Result<Vec<ConfigRow>, Problem> {
     let resource = DescribeConfigsResource {
         resource_type: kind as i8,
         resource_name: name.into(),
@@ -44,20 +61,20 @@ pub(crate) async fn config_rows<C: Cluster>(
     Ok(rows)
 }
 
-fn row(config: &DescribeConfigsResourceResult) -> Value {
+fn row(config: &DescribeConfigsResourceResult) -> ConfigRow {
     let text = |text: &Option<wire::Str>| text.as_ref().map(|text| text.as_str().to_owned());
     // Without the topic's or the group's own value, the next one in this order would count.
     let default = config.synonyms.iter().find(|synonym| ![1, 8].contains(&synonym.source));
-    json!({
-        "name": config.name.as_str(),
-        "value": text(&config.value),
-        "default": default.and_then(|synonym| text(&synonym.value)),
-        "source": source(config.config_source),
-        "says": text(&config.documentation),
-        "type": kind(config.config_type),
-        "read_only": config.read_only,
-        "secret": config.is_sensitive,
-    })
+    ConfigRow {
+        name: config.name.as_str().to_owned(),
+        value: text(&config.value),
+        default: default.and_then(|synonym| text(&synonym.value)),
+        source: source(config.config_source),
+        says: text(&config.documentation),
+        kind: kind(config.config_type),
+        read_only: config.read_only,
+        secret: config.is_sensitive,
+    }
 }
 
 /// Where a value comes from, by Kafka's numbers.
@@ -90,19 +107,18 @@ pub(crate) async fn alter<C: Cluster>(
 ) -> Result<Value, Problem> {
     let planned = body["plan"].as_str().map(plan::read).transpose()?;
     let wanted = planned.as_ref().unwrap_or(body);
-    let before = configs(session, name).await?;
-    let current = |key: &str| {
-        before["rows"].as_array()?.iter().find(|row| row["name"] == key).map(|row| row["value"].clone())
-    };
+    session.topic(&session.cluster.image(), name)?;
+    let before = config_rows(session, ResourceKind::Topic, name).await?;
+    let current = |key: &str| before.iter().find(|row| row.name == key)?.value.clone();
     let mut changes = Vec::new();
     let mut now = serde_json::Map::new();
     for (key, value) in wanted["set"].as_object().into_iter().flatten() {
         let value = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-        now.insert(key.clone(), current(key).unwrap_or_default());
+        now.insert(key.clone(), current(key).into());
         changes.push((key.as_str(), Some(value)));
     }
     for key in wanted["reset"].as_array().into_iter().flatten().filter_map(Value::as_str) {
-        now.insert(key.to_owned(), current(key).unwrap_or_default());
+        now.insert(key.to_owned(), current(key).into());
         changes.push((key, None));
     }
     if changes.is_empty() {
