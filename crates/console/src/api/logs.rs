@@ -58,10 +58,10 @@ pub(crate) async fn list<C: Cluster>(session: &Session<C>, query: &Query) -> Res
 }
 
 /// The time of a line, its broker, and its number there, which orders lines of the same time.
-type Place = (i64, i32, i64);
+type LinePosition = (i64, i32, i64);
 
 /// The lines of a broker.
-fn lines(id: i32, response: DescribeLogLinesResponse) -> Result<Vec<(Place, Value)>, Problem> {
+fn lines(id: i32, response: DescribeLogLinesResponse) -> Result<Vec<(LinePosition, Value)>, Problem> {
     Problem::check(response.error_code, None)?;
     let line = |line: wire::describe_log_lines::DescribedLogLine| {
         let row = json!({

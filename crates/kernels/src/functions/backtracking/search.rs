@@ -34,7 +34,7 @@ type Outcome<T = usize> = Result<Option<T>, TooExpensive>;
 
 /// A position in the steps, and an offset in the text.
 #[derive(Clone, Copy)]
-struct Place {
+struct Cursor {
     step: usize,
     at: usize,
 }
@@ -42,22 +42,22 @@ struct Place {
 /// What a failure does next.
 #[derive(Clone, Copy)]
 enum Frame {
-    Resume(Place),
+    Resume(Cursor),
     Restore(usize, Pair),
     /// Gives up the last character of a run, which cannot end before `floor`.
     Shorten {
-        place: Place,
+        place: Cursor,
         floor: usize,
     },
     /// Notes that the iteration of a loop has failed, and continues at its exit.
-    Leave(Place, usize),
+    Leave(Cursor, usize),
     /// Adds an iteration to a reluctant repetition that has this many.
-    Extend(Place, usize),
+    Extend(Cursor, usize),
     /// It does nothing after a failure. After a match it sets a group again, even if an outer loop has matched that since.
     Confirm(usize, Pair),
     /// Continues after fewer iterations of a deterministic group, with the register of the last one.
     Rewind {
-        place: Place,
+        place: Cursor,
         group: usize,
         last: Pair,
         confirms: bool,
@@ -94,7 +94,7 @@ impl Program {
 impl Search<'_> {
     /// Matches from an offset, and up to `end` if there is one. It leaves the stack as it was.
     fn first_match(&mut self, steps: &[Step], at: usize, end: Option<usize>) -> Outcome {
-        let (base, mut place) = (self.stack.len(), Place { step: 0, at });
+        let (base, mut place) = (self.stack.len(), Cursor { step: 0, at });
         loop {
             let mut next = match steps.get(place.step) {
                 Some(step) => self.advance(step, place)?,
@@ -117,7 +117,7 @@ impl Search<'_> {
         Ok(Some(place.at))
     }
 
-    fn advance(&mut self, step: &Step, place: Place) -> Outcome<Place> {
+    fn advance(&mut self, step: &Step, place: Cursor) -> Outcome<Cursor> {
         let at = place.at;
         let end = match step {
             Step::Class(class) => self.after(class, at),
@@ -125,10 +125,10 @@ impl Search<'_> {
             Step::Anchor(anchor) => is_at(*anchor, self.text, at).then_some(at),
             Step::Backreference(group) => self.after_copy(self.registers[*group], at),
             Step::Fork(first, second) => {
-                self.stack.push(Frame::Resume(Place { step: *second, at }));
-                return Ok(Some(Place { step: *first, at }));
+                self.stack.push(Frame::Resume(Cursor { step: *second, at }));
+                return Ok(Some(Cursor { step: *first, at }));
             }
-            Step::Jump(step) => return Ok(Some(Place { step: *step, at })),
+            Step::Jump(step) => return Ok(Some(Cursor { step: *step, at })),
             Step::Open(register) => self.set(*register, (at, at), at),
             Step::Close { register, group } => self.set(*group, (self.registers[*register].0, at), at),
             Step::Atomic(steps) => self.first_match(steps, at, None)?,
@@ -138,7 +138,7 @@ impl Search<'_> {
             Step::Loop(head) => return self.decide_loop(head, place).map(Some),
             Step::Iterate(register) => self.set(*register, (at, self.registers[*register].1 + 1), at),
         };
-        Ok(end.map(|at| Place { step: place.step + 1, at }))
+        Ok(end.map(|at| Cursor { step: place.step + 1, at }))
     }
 
     fn after(&self, class: &Class, at: usize) -> Option<usize> {
@@ -159,11 +159,16 @@ impl Search<'_> {
         })
     }
 
-    fn run(&mut self, class: &Class, Quantifier { min, max, .. }: Quantifier, place: Place) -> Option<usize> {
+    fn run(
+        &mut self,
+        class: &Class,
+        Quantifier { min, max, .. }: Quantifier,
+        place: Cursor,
+    ) -> Option<usize> {
         let floor = (0..min).try_fold(place.at, |at, _| self.after(class, at))?;
         let at = successors(Some(floor), |at| self.after(class, *at)).take(max - min + 1).last()?;
         if at > floor {
-            self.stack.push(Frame::Shorten { place: Place { step: place.step + 1, at }, floor });
+            self.stack.push(Frame::Shorten { place: Cursor { step: place.step + 1, at }, floor });
         }
         Some(at)
     }
@@ -193,7 +198,7 @@ impl Search<'_> {
         Ok((is_found != look.is_negated).then_some(at))
     }
 
-    fn repeat(&mut self, repeat: &Repeat, mut place: Place) -> Outcome {
+    fn repeat(&mut self, repeat: &Repeat, mut place: Cursor) -> Outcome {
         let Quantifier { min, max, greed } = repeat.quantifier;
         if let Some(group) = repeat.group {
             self.stack.push(Frame::Restore(group, self.registers[group]));
@@ -232,11 +237,11 @@ impl Search<'_> {
     fn push_iterations(
         &mut self,
         repeat: &Repeat,
-        Place { step, mut at }: Place,
+        Cursor { step, mut at }: Cursor,
     ) -> Result<(), TooExpensive> {
         let (mut count, mut length) = (repeat.quantifier.min, None);
         loop {
-            let place = Place { step: step + 1, at };
+            let place = Cursor { step: step + 1, at };
             self.stack.push(repeat.group.map_or(Frame::Resume(place), |group| Frame::Rewind {
                 place,
                 group,
@@ -255,11 +260,11 @@ impl Search<'_> {
     }
 
     /// An empty iteration ends the loop, even before its minimum.
-    fn decide_loop(&mut self, head: &Loop, Place { step, at }: Place) -> Result<Place, TooExpensive> {
+    fn decide_loop(&mut self, head: &Loop, Cursor { step, at }: Cursor) -> Result<Cursor, TooExpensive> {
         self.charge()?;
         let (Quantifier { min, max, greed }, (start, count)) =
             (head.quantifier, self.registers[head.register]);
-        let (body, exit) = (Place { step: step + 1, at }, Place { step: head.exit, at });
+        let (body, exit) = (Cursor { step: step + 1, at }, Cursor { step: head.exit, at });
         let skips_failures = head.skips_failures && count > 0;
         if start == at || count >= max {
             return Ok(exit);
@@ -276,7 +281,7 @@ impl Search<'_> {
     }
 
     /// Pops a frame. `None` if that is no choice.
-    fn backtrack(&mut self, steps: &[Step]) -> Outcome<Place> {
+    fn backtrack(&mut self, steps: &[Step]) -> Outcome<Cursor> {
         let place = match self.stack.pop() {
             None | Some(Frame::Confirm(..)) => return Ok(None),
             Some(Frame::Restore(register, value)) => {
@@ -293,7 +298,7 @@ impl Search<'_> {
                 self.failures.insert((register, exit.at));
                 exit
             }
-            Some(Frame::Extend(Place { step, at }, count)) => {
+            Some(Frame::Extend(Cursor { step, at }, count)) => {
                 let Step::Repeat(repeat) = &steps[step] else {
                     unreachable!("only a repetition is extended")
                 };
@@ -304,8 +309,8 @@ impl Search<'_> {
                 };
                 let Some(end) = end.filter(|end| *end > at) else { return Ok(None) };
                 self.capture(repeat, (at, end));
-                self.stack.push(Frame::Extend(Place { step, at: end }, count + 1));
-                Place { step: step + 1, at: end }
+                self.stack.push(Frame::Extend(Cursor { step, at: end }, count + 1));
+                Cursor { step: step + 1, at: end }
             }
             Some(Frame::Rewind { place, group, last, confirms }) => {
                 self.registers[group] = last;
