@@ -71,7 +71,7 @@ impl Input {
     }
 
     /// Where its records have not matched its table since the last call.
-    pub(crate) fn take_findings(&mut self) -> impl Iterator<Item = crate::format::Finding> {
+    pub(crate) fn take_findings(&mut self) -> impl Iterator<Item = worker_base::finding::Finding> {
         let of_updates = self.upserts.as_mut().map(|upserts| std::mem::take(&mut upserts.findings));
         self.shared
             .as_deref()

@@ -5,7 +5,6 @@
 
 mod catalog;
 mod chain;
-mod cluster;
 mod connector;
 mod downtime;
 mod editor;
@@ -21,7 +20,6 @@ mod output;
 mod parent;
 mod pipeline;
 mod query;
-mod record;
 mod replacement;
 mod replicated;
 mod replication;
@@ -37,7 +35,7 @@ use parent::Parent;
 use rustix::process::{Resource, Rlimit, Signal, set_parent_process_death_signal, setrlimit};
 use std::process::ExitCode;
 use stop::Stop;
-use worker_base::{clock, stop};
+use worker_base::{clock, cluster, record, stop};
 
 /// Planning recurses into expressions and subqueries. The parser's limits keep it well within this.
 const STACK_BYTES: usize = 64 << 20;

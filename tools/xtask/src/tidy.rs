@@ -138,7 +138,7 @@ const EDGES: &[(&str, &[&str])] = &[
     ("features", &[]),
     ("kernels", &["dataflow", "formats"]),
     ("sql", &["dataflow", "input", "kernels"]),
-    ("worker-base", &["client", "jobs", "sql"]),
+    ("worker-base", &["base", "client", "jobs", "sql"]),
     ("postgres", &["base", "formats", "jobs", "sql", "tls", "worker-base"]),
     (
         "worker",

@@ -1,6 +1,6 @@
 //! The connector `http`: one POST per row.
 
-use super::interface::{Connector, Message, Outcome, Sent, Sink};
+use super::interface::Connector;
 use super::web::{Address, CONCURRENCY_MAX, Client};
 use crate::clock;
 use crate::format::key_of;
@@ -11,6 +11,7 @@ use sql::{Error, Result, Table};
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
+use worker_base::sink::{Message, Outcome, Sent, Sink};
 use worker_base::targets::Targets;
 
 /// These are about the endpoint, the credentials or the moment. The other 4xx statuses reject the row.

@@ -1,15 +1,15 @@
 //! What a job needs of a connector.
 
 use super::{Captured, Stored};
-use crate::format::Finding;
 use crate::record::Record;
 use crate::stop::Stop;
-use bytes::Bytes;
 use jobs::protocol::Task;
 use jobs::{Slot, Warning};
 use sql::{Result, Table};
 use std::sync::Arc;
 use tokio::sync::Notify;
+use worker_base::finding::Finding;
+use worker_base::sink::Sink;
 
 /// A system outside the cluster. Each method gets a table that names the connector.
 pub(crate) trait Connector {
@@ -88,62 +88,4 @@ pub(crate) trait Source {
 
     /// The values that the declaration of the table has lost since the last call.
     fn take_findings(&mut self, table: &str) -> Vec<Finding>;
-}
-
-/// A committed row, or the deletion of a key.
-#[derive(Clone, Default)]
-pub(crate) struct Message {
-    /// The same each time that it is sent.
-    pub(crate) id: String,
-    /// A JSON object, if the table has a key.
-    pub(crate) key: Bytes,
-    /// A JSON object. `None` deletes the key.
-    pub(crate) value: Option<Bytes>,
-    /// A later row with its key has a higher one, unless the connector [needs each version](Connector::needs_versions).
-    pub(crate) version: i64,
-    /// Whether the target has deferred or rejected it before.
-    pub(crate) is_retry: bool,
-}
-
-/// What has become of a message.
-#[derive(Clone)]
-pub(crate) enum Outcome {
-    Written,
-    /// It is invalid for the target.
-    Rejected(String),
-    /// It may pass once other rows, or a migration, have reached the target. Later rows go first.
-    Deferred(String),
-    /// It has to be sent again, and so have the later ones with its key.
-    Unsent,
-}
-
-/// The outcome of one attempt.
-pub(crate) enum Sent {
-    /// Nothing was sent, and the sink has a new connection.
-    Connected,
-    /// The outcomes of the first messages.
-    Done(Vec<Outcome>),
-    /// The same messages have to be sent again later.
-    Unavailable(String),
-}
-
-pub(crate) trait Sink {
-    /// Sends some of the first messages.
-    fn send(&mut self, messages: &[Message]) -> Result<Sent, Stop>;
-
-    /// The values that the target has changed since the last call.
-    fn take_findings(&mut self) -> Vec<Finding> {
-        Vec::new()
-    }
-
-    /// Whether the target records which messages it has, so that a repeated one is skipped.
-    fn records_deliveries(&self) -> bool {
-        false
-    }
-
-    /// No message with a lower version can come again. A [retry](Message::is_retry) counts as version `i64::MAX - 1`.
-    fn forget_deliveries(&mut self, _below: i64) {}
-
-    /// Takes the outputs of all jobs that capture tables, if its own job does.
-    fn set_peers(&mut self, _: Vec<String>) {}
 }

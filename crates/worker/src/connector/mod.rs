@@ -8,7 +8,7 @@ mod postgres;
 mod web;
 
 pub(crate) use self::postgres::{Captured, Stored};
-pub(crate) use interface::{Connector, Message, Outcome, Sent, Sink, Source};
+pub(crate) use interface::{Connector, Source};
 
 /// `None` for a topic.
 pub(crate) fn of(table: &sql::Table) -> Option<&'static dyn Connector> {

@@ -1,7 +1,7 @@
 //! The connector `opensearch`: `_bulk` requests with external versions, so that a repeated or a delayed one changes nothing.
 
 use super::index_name::IndexName;
-use super::interface::{Connector, Message, Outcome, Sent, Sink};
+use super::interface::Connector;
 use super::web::{Address, Client};
 use crate::clock;
 use crate::stop::Stop;
@@ -10,6 +10,7 @@ use jobs::protocol::Task;
 use serde_json::{Value, json};
 use sql::{Error, Result, Table};
 use worker_base::excerpt::excerpt;
+use worker_base::sink::{Message, Outcome, Sent, Sink};
 use worker_base::targets::Targets;
 
 /// The longest id of a document. A longer one would fail the whole request.

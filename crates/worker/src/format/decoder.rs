@@ -2,7 +2,7 @@
 
 use super::columns::{self, map};
 use super::infer;
-use super::interface::{Context, Finding, Format};
+use super::interface::{Context, Format};
 use super::list;
 use super::raw::text;
 use super::schemas::{Payload, Schemas};
@@ -20,6 +20,7 @@ use std::borrow::Cow;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use worker_base::finding::Finding;
 
 pub(crate) struct Decoder {
     schema: SchemaRef,

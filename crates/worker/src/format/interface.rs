@@ -33,9 +33,6 @@ pub(super) trait Format {
     }
 }
 
-/// A warning by its subject. `None` withdraws an earlier one.
-pub(crate) type Finding = (String, Option<Warning>);
-
 #[derive(Clone, Copy)]
 pub(super) struct Context<'a> {
     pub(super) schemas: &'a Schemas<'a>,

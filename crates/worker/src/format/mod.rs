@@ -25,7 +25,7 @@ pub(crate) use debezium::{encoded_column, key_of};
 pub(crate) use decoder::Decoder;
 pub(crate) use encoder::Encoder;
 pub(crate) use formats::schema_id::{KEY_HEADER, VALUE_HEADER};
-pub(crate) use interface::{Finding, Writer};
+pub(crate) use interface::Writer;
 pub(crate) use json::read::minified;
 pub(crate) use json::write::{Objects, Style, Values, enclose};
 pub(crate) use schemas::{Payload, Schemas};

@@ -2,13 +2,13 @@
 //! so that neither a retry nor a redrive overwrites it (G22).
 
 use super::checkpoint::{DEFERRED, REJECTED};
-use crate::connector::Message;
 use crate::record::BATCH_BYTES;
 use base::planted;
 use bytes::Bytes;
 use dataflow::encoding::{Reader, bounded, put_bytes, put_int};
 use dataflow::{Space, State};
 use sql::Result;
+use worker_base::sink::Message;
 
 const BATCH_ROWS: usize = 5_000;
 

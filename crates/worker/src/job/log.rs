@@ -11,7 +11,7 @@ use super::room;
 use super::store::{Mark, Place, Store};
 use crate::clock;
 use crate::cluster::Cluster;
-use crate::output::RECORD_BYTES_MAX;
+use crate::record::RECORD_BYTES_MAX;
 use crate::source::{Reader as _, Topic};
 use crate::stop::Stop;
 use base::Span;

@@ -4,7 +4,6 @@
 use super::checkpoint::OUTBOX;
 use super::held::{put_message, read_message};
 use crate::clock;
-use crate::connector::Message;
 use crate::output::{Origin, Row};
 use crate::stop::Stop;
 use bytes::Bytes;
@@ -12,6 +11,7 @@ use dataflow::encoding::Reader;
 use dataflow::{END, State, Timer, Timers};
 use std::collections::{HashMap, VecDeque};
 use std::time::Instant;
+use worker_base::sink::Message;
 
 /// About the most rows and bytes in one entry.
 const ENTRY_ROWS: usize = 1_000;

@@ -8,7 +8,6 @@ use super::held::{Class, Held, HeldRow};
 use super::outbox::Outbox;
 use super::report::Undelivered;
 use crate::clock;
-use crate::connector::{Message, Outcome, Sent, Sink};
 use crate::output::{Output, Row};
 use crate::stop::Stop;
 use dataflow::State;
@@ -16,6 +15,7 @@ use jobs::commit::Delivery;
 use jobs::{Blocked, Command, Operation, REJECTED_MILLIS, Receipt};
 use sql::OnError;
 use std::time::{Duration, Instant};
+use worker_base::sink::{Message, Outcome, Sent, Sink};
 
 /// A job is waiting once a row has been deferred for this long.
 const PATIENCE_MILLIS: i64 = 3_000;

@@ -1,7 +1,6 @@
 //! The warnings in a job's status: what it has left out, and what holds its watermark back.
 
 use crate::chain::Chain;
-use crate::format::Finding;
 use crate::output::{Losses, Output};
 use crate::pipeline::Pipeline;
 use crate::source::{HoldCause, RETRY_MILLIS, Streams};
@@ -9,6 +8,7 @@ use jobs::{Warning, WarningKind, Writer};
 use serde::{Deserialize, Serialize};
 use sql::OnError;
 use std::collections::BTreeMap;
+use worker_base::finding::Finding;
 
 /// How long a warning stays after its last occurrence. Records that were left out count until they are redriven or dismissed.
 const RECENT_MILLIS: i64 = 3_600_000;

@@ -8,4 +8,4 @@ pub(crate) mod values;
 
 pub(crate) use letter::DeadLetter;
 pub(crate) use rows::{Losses, Origin, Output, Row};
-pub(crate) use topic::{Placement, RECORD_BYTES_MAX, TopicTarget};
+pub(crate) use topic::{Placement, TopicTarget};

@@ -3,7 +3,7 @@
 use super::rows::Row;
 use super::timestamps::Timestamps;
 use crate::cluster::Cluster;
-use crate::record::ROWTIME_HEADER;
+use crate::record::{RECORD_BYTES_MAX, ROWTIME_HEADER};
 use crate::stop::Stop;
 use base::Timestamp;
 use bytes::Bytes;
@@ -13,8 +13,6 @@ use serde::{Deserialize, Serialize};
 use sql::{Job, Key};
 use std::time::Duration;
 
-/// The largest record: the `max.message.bytes` of state topics and dead-letter topics.
-pub(crate) const RECORD_BYTES_MAX: usize = 16 << 20;
 /// What a header needs besides its key and its value.
 const HEADER_BYTES: usize = 10;
 /// The `max.message.bytes` of a topic whose settings the owner may not see.

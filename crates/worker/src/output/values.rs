@@ -1,13 +1,14 @@
 //! `INSERT INTO … VALUES`: a query without a table is no job. The statement writes its rows itself.
 
 use super::rows::Output;
-use super::topic::{RECORD_BYTES_MAX, TopicTarget};
+use super::topic::TopicTarget;
 use crate::clock;
 use crate::cluster::Cluster;
 use crate::format::Schemas;
 use crate::inputs::Storage;
 use crate::parent::Parent;
 use crate::pipeline::Pipeline;
+use crate::record::RECORD_BYTES_MAX;
 use crate::stop::Stop;
 use client::{Producer, ProducerSettings};
 use dataflow::{END, START};

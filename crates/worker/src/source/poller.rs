@@ -2,7 +2,6 @@
 
 use super::{BATCH_BYTES, BATCH_RECORDS, Record};
 use crate::cluster::{Cluster, Offsets};
-use crate::record::ROWTIME_HEADER;
 use crate::stop::Stop;
 use base::Span;
 use client::{
@@ -143,26 +142,5 @@ impl<'a> Poller<'a> {
             format!("a partition of {topic} has no leader that responds, or its tiered storage is slow")
         });
         Err(Stop::Retry(format!("{cause}; --timeout allows more time")))
-    }
-}
-
-impl From<ConsumerRecord> for Record {
-    fn from(
-        ConsumerRecord { key, value, mut headers, partition, offset, timestamp, .. }: ConsumerRecord,
-    ) -> Self {
-        let header = headers.extract_if(.., |header| header.key == ROWTIME_HEADER).last();
-        let rowtime = header.and_then(|header| std::str::from_utf8(&header.value?).ok()?.parse().ok());
-        let timestamp = rowtime.or(Some(timestamp.0).filter(|millis| *millis != -1));
-        Self {
-            key,
-            value,
-            headers,
-            partition,
-            offset: offset.0,
-            timestamp,
-            is_insert: true,
-            is_restamped: rowtime.is_some(),
-            ..Self::default()
-        }
     }
 }

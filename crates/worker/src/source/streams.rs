@@ -163,7 +163,7 @@ impl<'a> Streams<'a> {
         }
     }
 
-    pub(crate) fn take_findings(&mut self) -> impl Iterator<Item = crate::format::Finding> {
+    pub(crate) fn take_findings(&mut self) -> impl Iterator<Item = worker_base::finding::Finding> {
         self.captures.iter_mut().flat_map(|(name, capture)| capture.take_findings(name))
     }
 

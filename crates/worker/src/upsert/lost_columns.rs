@@ -4,12 +4,12 @@
 //! was added since.
 
 use super::stored::Write;
-use crate::format::Finding;
 use arrow::datatypes::Schema;
 use formats::json_text::JsonText;
 use jobs::{Warning, WarningKind};
 use sql::Table;
 use std::collections::BTreeSet;
+use worker_base::finding::Finding;
 
 pub(super) struct LostColumns {
     table: String,

@@ -7,7 +7,7 @@ mod statements;
 
 pub(crate) use capture::{Captured, Stored};
 
-use super::interface::{Connector, Sink, Source};
+use super::interface::{Connector, Source};
 use crate::stop::Stop;
 use capture::Capture;
 use jobs::Slot;
@@ -17,6 +17,7 @@ use sink::PostgresSink;
 use sql::{Result, Table};
 use std::sync::Arc;
 use tokio::sync::Notify;
+use worker_base::sink::Sink;
 
 pub(super) struct Postgres;
 

@@ -6,8 +6,6 @@
 use super::deliveries::Deliveries;
 use super::statements::{Shape, Statements, table_name};
 use crate::clock;
-use crate::connector::interface::{Message, Outcome, Sent, Sink};
-use crate::format::Finding;
 use crate::stop::Stop;
 use formats::json_text::JsonText;
 use jobs::protocol::Task;
@@ -22,6 +20,8 @@ use std::time::Duration;
 use tokio::runtime::Runtime;
 use tokio_postgres::Statement;
 use tokio_postgres::types::Type;
+use worker_base::finding::Finding;
+use worker_base::sink::{Message, Outcome, Sent, Sink};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// Batches grow or shrink so that they take about this long.

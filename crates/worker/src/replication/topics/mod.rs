@@ -16,7 +16,7 @@ use super::register::{Entry, Progress, Register};
 use super::shape::Name;
 use super::source::Source;
 use crate::clock;
-use crate::output::RECORD_BYTES_MAX;
+use crate::record::RECORD_BYTES_MAX;
 use crate::stop::Stop;
 use bytes::Bytes;
 use client::ProducerRecord;

@@ -4,7 +4,7 @@ use super::Topics;
 use super::names::{self, Owner};
 use crate::clock;
 use crate::cluster::Offsets;
-use crate::output::RECORD_BYTES_MAX;
+use crate::record::RECORD_BYTES_MAX;
 use crate::replicated::{Description, descriptions, index_of, index_topic};
 use crate::replication::context::Context;
 use crate::replication::halt::Halt;

@@ -5,7 +5,6 @@ use super::row::{self, Change};
 use super::{Capture, Captured, Position, Stored};
 use crate::clock;
 use crate::connector::Source;
-use crate::format::Finding;
 use crate::record::{BATCH_BYTES, REJECTED_HEADER, Record};
 use crate::stop::Stop;
 use bytes::Bytes;
@@ -13,6 +12,7 @@ use client::Header;
 use jobs::{Slot, Warning, WarningKind};
 use postgres::slot::is_recent;
 use std::collections::{HashMap, VecDeque};
+use worker_base::finding::Finding;
 
 /// A table is current if all changes up to so long ago are read.
 const CURRENT_MILLIS: i64 = 3_000;

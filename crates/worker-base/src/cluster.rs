@@ -19,14 +19,16 @@ use tokio::io::AsyncWriteExt as _;
 use tokio::runtime::Runtime;
 
 /// The remedy when the level of the cluster is too low.
-pub(crate) const FINALIZE: &str = "run `ottla cluster upgrade --finalize`";
+pub const FINALIZE: &str = "run `ottla cluster upgrade --finalize`";
 /// An offset for each partition of a topic.
-pub(crate) type Offsets = BTreeMap<i32, i64>;
+pub type Offsets = BTreeMap<i32, i64>;
 
-pub(crate) struct Cluster {
+/// The worker's connection to the cluster.
+pub struct Cluster {
     /// The clients make progress only while it blocks on something.
-    pub(crate) runtime: Runtime,
-    pub(crate) settings: ClusterSettings,
+    pub runtime: Runtime,
+    /// The settings for its producers and consumers.
+    pub settings: ClusterSettings,
     /// It gives up for good when no broker can be reached, so it is replaced after such an error.
     admin: Cell<Option<Admin>>,
 }
@@ -49,7 +51,7 @@ impl Dial for ThroughNode {
 
 impl Cluster {
     /// It connects when it is first used.
-    pub(crate) fn new(cluster: &protocol::Cluster) -> Result<Self> {
+    pub fn new(cluster: &protocol::Cluster) -> Result<Self> {
         let failed = |error: &dyn std::fmt::Display| Error::new(error.to_string());
         let security = Security::from_settings(&cluster.settings).map_err(|error| failed(&error))?;
         let settings = ClusterSettings {
@@ -69,18 +71,18 @@ impl Cluster {
         Ok(Self { runtime, settings, admin: Cell::new(None) })
     }
 
-    pub(crate) const fn timeout(&self) -> Duration {
+    /// The request timeout.
+    pub const fn timeout(&self) -> Duration {
         Duration::from_nanos(self.settings.request_timeout.as_nanos())
     }
 
-    pub(crate) fn sleep(&self, time: Duration) {
+    /// Waits while the clients keep running.
+    pub fn sleep(&self, time: Duration) {
         self.runtime.block_on(async { tokio::time::sleep(time).await });
     }
 
-    pub(crate) fn ask<T>(
-        &self,
-        ask: impl AsyncFnOnce(&Admin) -> Result<T, AdminError>,
-    ) -> Result<T, AdminError> {
+    /// Runs requests of the admin client to their end.
+    pub fn ask<T>(&self, ask: impl AsyncFnOnce(&Admin) -> Result<T, AdminError>) -> Result<T, AdminError> {
         let new = || Admin::new(ClusterSettings { fail_fast: true, ..self.settings.clone() });
         self.runtime.block_on(async {
             let admin = self.admin.take().unwrap_or_else(new);
@@ -90,7 +92,8 @@ impl Cluster {
         })
     }
 
-    pub(crate) fn topics(&self) -> Result<Vec<String>, Stop> {
+    /// The names of all topics that are not internal.
+    pub fn topics(&self) -> Result<Vec<String>, Stop> {
         let topics = self.ask(async |admin| admin.list_topics().await)?;
         Ok(topics
             .into_iter()
@@ -100,7 +103,7 @@ impl Cluster {
     }
 
     /// `None` without the permission DescribeConfigs.
-    pub(crate) fn config(&self, topic: &str, key: &str) -> Result<Option<String>, Stop> {
+    pub fn config(&self, topic: &str, key: &str) -> Result<Option<String>, Stop> {
         let resource = ConfigResource::Topic(topic.to_owned());
         match self.ask(async |admin| admin.describe_configs(&resource, Some(&[key])).await) {
             Err(error) if error.code() == ErrorCode::TopicAuthorizationFailed => Ok(None),
@@ -109,16 +112,17 @@ impl Cluster {
     }
 
     /// `None` without the permission DescribeConfigs.
-    pub(crate) fn is_compacted(&self, topic: &str) -> Result<Option<bool>, Stop> {
+    pub fn is_compacted(&self, topic: &str) -> Result<Option<bool>, Stop> {
         Ok(self.config(topic, "cleanup.policy")?.map(|policy| policy.contains("compact")))
     }
 
-    pub(crate) fn describe(&self, topic: &str) -> Result<TopicDescription, AdminError> {
+    /// The id and the partitions of a topic.
+    pub fn describe(&self, topic: &str) -> Result<TopicDescription, AdminError> {
         self.ask(async |admin| Ok(admin.describe_topics(&[topic]).await?.remove(0)))
     }
 
     /// `None` if there is no such topic.
-    pub(crate) fn find(&self, topic: &str) -> Result<Option<TopicDescription>, Stop> {
+    pub fn find(&self, topic: &str) -> Result<Option<TopicDescription>, Stop> {
         match self.describe(topic) {
             Err(error) if error.is_not_found() || error.code() == ErrorCode::InvalidTopicException => {
                 Ok(None)
@@ -128,7 +132,7 @@ impl Cluster {
     }
 
     /// The highest one of some topics, unless that is 1, where the cluster's default applies.
-    pub(crate) fn replication_factor<'a>(
+    pub fn replication_factor<'a>(
         &self,
         topics: impl IntoIterator<Item = &'a str>,
     ) -> Result<Option<i16>, Stop> {
@@ -144,7 +148,7 @@ impl Cluster {
     }
 
     /// Creates a topic, unless it exists, and waits until the metadata has it.
-    pub(crate) fn create(&self, topic: NewTopic) -> Result<(), Stop> {
+    pub fn create(&self, topic: NewTopic) -> Result<(), Stop> {
         const ATTEMPTS: usize = 100;
         let name = topic.name.clone();
         match self.ask(async |admin| admin.create_derived_topic(topic).await) {
@@ -163,7 +167,7 @@ impl Cluster {
     }
 
     /// The finalized `ottla.version`.
-    pub(crate) fn level(&self) -> Result<i16, Stop> {
+    pub fn level(&self) -> Result<i16, Stop> {
         let ask = async |admin: &Admin| {
             let mut last = Ok(0);
             for broker in admin.describe_cluster().await?.brokers {
@@ -180,12 +184,13 @@ impl Cluster {
         Ok(self.ask(ask)?)
     }
 
-    pub(crate) fn has_records(&self, topic: &str) -> Result<bool, Stop> {
+    /// Whether any partition of a topic is not empty.
+    pub fn has_records(&self, topic: &str) -> Result<bool, Stop> {
         Ok(self.offsets(topic, OffsetSpec::Earliest)? != self.offsets(topic, OffsetSpec::Latest)?)
     }
 
     /// The log start offsets, or the high watermarks.
-    pub(crate) fn offsets(&self, topic: &str, spec: OffsetSpec) -> Result<Offsets, Stop> {
+    pub fn offsets(&self, topic: &str, spec: OffsetSpec) -> Result<Offsets, Stop> {
         let offsets = self.ask(async |admin| admin.list_offsets(topic, None, spec).await)?;
         Ok(offsets.into_iter().map(|at| (at.partition, at.offset.map_or(0, |offset| offset.0))).collect())
     }
