@@ -1,5 +1,5 @@
 //! PostgreSQL, for the connectors `jdbc` and `postgres-cdc` and for replications: connections, the reader of a
-//! [slot], the translator of [pgoutput], the [ledger] of positions, and the [guard] of a source.
+//! [slot], the translator of [pgoutput], the [ledger] of positions, the [guard] of a source, and the [sink].
 #![forbid(unsafe_code)]
 
 pub mod guard;
@@ -10,6 +10,7 @@ pub mod quoting;
 mod relay;
 pub mod server;
 pub mod session;
+pub mod sink;
 pub mod slot;
 pub mod ssl;
 pub mod values;

@@ -1,9 +1,6 @@
 //! PostgreSQL: the connector `jdbc` writes its tables, and `postgres-cdc` reads them.
 
 mod capture;
-mod deliveries;
-mod sink;
-mod statements;
 
 pub(crate) use capture::{Captured, Stored};
 
@@ -13,7 +10,7 @@ use capture::Capture;
 use jobs::Slot;
 use jobs::protocol::Task;
 use postgres::guard;
-use sink::PostgresSink;
+use postgres::sink::{self, PostgresSink};
 use sql::{Result, Table};
 use std::sync::Arc;
 use tokio::sync::Notify;
@@ -23,7 +20,7 @@ pub(super) struct Postgres;
 
 impl Connector for Postgres {
     fn describe(&self, table: &Table) -> Result<String> {
-        Ok(format!("{} {}", sink::server(table)?, statements::table_name(table)))
+        Ok(format!("{} {}", sink::server(table)?, sink::table_name(table)))
     }
 
     fn open_sink(&self, table: &Table, task: &Task) -> Result<Box<dyn Sink>, Stop> {

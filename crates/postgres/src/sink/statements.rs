@@ -1,8 +1,8 @@
 //! The statements of the connector `jdbc`. The rows of each are one JSON parameter.
 
+use crate::quoting::{joined, literal, quote};
+use crate::values::{split_type, sql_type};
 use arrow::datatypes::DataType;
-use postgres::quoting::{joined, literal, quote};
-use postgres::values::{split_type, sql_type};
 use serde::Deserialize;
 use sql::{Table, types};
 use std::collections::BTreeMap;
@@ -44,7 +44,7 @@ struct Column {
 }
 
 /// With its quotes, and after its schema if it has one.
-pub(super) fn table_name(table: &Table) -> String {
+pub fn table_name(table: &Table) -> String {
     joined(table.option("table-name").splitn(2, '.').map(quote), ".")
 }
 

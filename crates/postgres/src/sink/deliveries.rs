@@ -1,8 +1,8 @@
 //! Rows without a key are written exactly once: the transaction that writes them also records their ids in the target, until the
 //! job's state no longer has them. A new connection reads those ids, and skips their rows.
 
-use postgres::quoting::{literal, quote};
-use postgres::server::explain;
+use crate::quoting::{literal, quote};
+use crate::server::explain;
 use sql::Table;
 use std::collections::HashSet;
 use tokio_postgres::Client;

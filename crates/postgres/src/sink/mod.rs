@@ -3,25 +3,30 @@
 //! A batch is one transaction. If a row fails it, the rows are written one by one, and each gets its own outcome.
 //! The session holds an advisory lock, which keeps two workers of a job from writing at once.
 
-use super::deliveries::Deliveries;
-use super::statements::{Shape, Statements, table_name};
-use crate::clock;
-use crate::stop::Stop;
+mod deliveries;
+mod statements;
+
+pub use statements::table_name;
+
+use crate::quoting::{SESSION, evict, lock_key};
+use crate::server::{Allowed, Connection, Server, explain};
+use crate::values::is_rounded_by;
+use deliveries::Deliveries;
 use formats::json_text::JsonText;
 use jobs::protocol::Task;
 use jobs::{Warning, WarningKind};
-use postgres::quoting::{SESSION, evict, lock_key};
-use postgres::server::{Allowed, Connection, Server, explain};
-use postgres::values::is_rounded_by;
 use sql::{Result, Table};
+use statements::{Shape, Statements};
 use std::cell::Cell;
 use std::collections::{BTreeSet, HashSet};
 use std::time::Duration;
 use tokio::runtime::Runtime;
 use tokio_postgres::Statement;
 use tokio_postgres::types::Type;
+use worker_base::clock;
 use worker_base::finding::Finding;
 use worker_base::sink::{Message, Outcome, Sent, Sink};
+use worker_base::stop::Stop;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// Batches grow or shrink so that they take about this long.
@@ -32,7 +37,8 @@ const MARK: &str = "/* ottla */";
 const POOLER: &str =
     "a pooler in transaction mode, such as PgBouncer, is not supported: connect directly, or in session mode";
 
-pub(super) struct PostgresSink {
+/// Writes the rows of a job to a PostgreSQL table.
+pub struct PostgresSink {
     runtime: Runtime,
     target: Target,
     session: Option<Session>,
@@ -84,7 +90,8 @@ impl From<tokio_postgres::Error> for Failure {
     }
 }
 
-pub(super) fn server(table: &Table) -> Result<Server> {
+/// The server that the options of a table name.
+pub fn server(table: &Table) -> Result<Server> {
     Server::of_url("url", table.option("url"), table.option("username"), table.option("password"))
 }
 
@@ -108,7 +115,8 @@ fn rounded<'a>(
 }
 
 impl PostgresSink {
-    pub(super) fn open(table: &Table, task: &Task) -> Result<Self, Stop> {
+    /// It connects when it first sends.
+    pub fn open(table: &Table, task: &Task) -> Result<Self, Stop> {
         let (allowed, lock) = (server(table)?.allowed_for(task)?, format!("ottla {}", task.state_topic_id));
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
