@@ -1,40 +1,18 @@
-//! What queries and jobs know about the topics of a replication: the index that describes them.
+//! Reads the index of a replication's topics, and detects when DDL has changed the inputs of a job.
 
 use crate::clock;
 use crate::cluster::{Cluster, Offsets};
+use crate::replication::index::{Description, index_of};
 use crate::source::{Extent, Reader as _, Topic};
 use crate::stop::Stop;
 use client::{ErrorCode, OffsetSpec};
 use jobs::{Warning, WarningKind};
-use serde::{Deserialize, Serialize};
 use sql::{Job, Source, types};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 const CHECK_EVERY: Duration = Duration::from_secs(5);
 const REMEDY: &str = "Adapt the job's statement, and run it with --rebuild";
-
-/// The value of a topic's record in the index.
-#[derive(Serialize, Deserialize)]
-pub(crate) struct Description {
-    pub(crate) schema: String,
-    pub(crate) table: String,
-    pub(crate) columns: Vec<Column>,
-    pub(crate) key: Vec<String>,
-    /// The `CREATE TABLE` with which SQL reads it.
-    pub(crate) declaration: String,
-    /// What follows "the topic" in a warning, if it no longer follows its table.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) caveat: Option<String>,
-}
-
-#[derive(PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Column {
-    pub(crate) name: String,
-    /// In PostgreSQL.
-    pub(crate) r#type: String,
-    pub(crate) sql_type: String,
-}
 
 /// Notices when DDL has made the columns that a job was created with obsolete.
 pub(crate) struct Drift {
@@ -50,16 +28,6 @@ struct Input {
     /// The high watermarks of the index when it was last read.
     read_to: Option<Offsets>,
     warning: Option<Warning>,
-}
-
-/// The compacted topic that describes those with a prefix.
-pub(crate) fn index_topic(prefix: &str) -> String {
-    format!("{prefix}._tables")
-}
-
-/// The index that would describe a topic.
-pub(crate) fn index_of(topic: &str) -> Option<String> {
-    topic.rsplitn(3, '.').nth(2).map(index_topic)
 }
 
 /// `None` unless it exists, and the user may see it.

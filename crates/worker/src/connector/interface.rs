@@ -1,8 +1,10 @@
 //! What a job needs of a connector.
 
-use super::{Captured, Stored};
+use super::Captured;
 use crate::record::Record;
 use crate::stop::Stop;
+use crate::upsert::ByRecord;
+use dataflow::State;
 use jobs::protocol::Task;
 use jobs::{Slot, Warning};
 use sql::{Result, Table};
@@ -58,6 +60,10 @@ pub(crate) trait Connector {
         Ok(())
     }
 }
+
+/// The latest records of a table.
+#[derive(Clone, Copy)]
+pub(crate) struct Stored<'a>(pub(crate) &'a ByRecord, pub(crate) &'a State);
 
 /// A table of another system, as the records of an upsert table with one partition.
 pub(crate) trait Source {

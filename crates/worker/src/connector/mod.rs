@@ -7,8 +7,8 @@ mod opensearch;
 mod postgres;
 mod web;
 
-pub(crate) use self::postgres::{Captured, Stored};
-pub(crate) use interface::{Connector, Source};
+pub(crate) use self::postgres::Captured;
+pub(crate) use interface::{Connector, Source, Stored};
 
 /// `None` for a topic.
 pub(crate) fn of(table: &sql::Table) -> Option<&'static dyn Connector> {

@@ -5,7 +5,7 @@
 
 use super::load::Load;
 use super::room;
-use super::store::{Mark, Place, Store};
+use super::store::{Mark, Store, StoreConfig};
 use crate::cluster::Cluster;
 use crate::parent::Parent;
 use crate::source::{Extent, Reader as _, Record, Topic};
@@ -29,7 +29,7 @@ const NO_MARK: Mark = Mark { offset: 0, millis: 0 };
 /// Responds to lookups until it is stopped.
 pub(super) fn run(
     job: &Job,
-    (task, place): (&Task, &Place),
+    (task, place): (&Task, &StoreConfig),
     cluster: &Cluster,
     parent: &Parent,
 ) -> Result<(), Stop> {

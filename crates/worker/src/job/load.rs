@@ -78,14 +78,14 @@ impl<'a> Load<'a> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::store::Place;
+    use super::super::store::StoreConfig;
     use super::*;
     use dataflow::Store as _;
 
     #[test]
     fn the_last_change_of_a_key_counts_across_tables_writes_and_restarts() {
         let directory = tempfile::tempdir().expect("there is a temporary directory");
-        let place = Place { directory: directory.path().into(), memory_bytes: 64 << 20 };
+        let place = StoreConfig { directory: directory.path().into(), memory_bytes: 64 << 20 };
         let mut expected = BTreeMap::new();
         for start in 0..3 {
             let store = place.open().ok().expect("it is closed");

@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::load::Load;
 use super::report::Reporter;
 use super::room;
-use super::store::{Mark, Place, Store};
+use super::store::{Mark, Store, StoreConfig};
 use crate::clock;
 use crate::cluster::Cluster;
 use crate::record::RECORD_BYTES_MAX;
@@ -62,7 +62,7 @@ impl<'a> Log<'a> {
     /// Batches have at most `batch_bytes`, unless they have one record.
     pub(crate) fn open(
         task: &Task,
-        place: &Place,
+        place: &StoreConfig,
         cluster: &'a Cluster,
         batch_bytes: usize,
         reporter: &mut Reporter<'_>,
@@ -196,7 +196,7 @@ fn failed(error: TransactionError) -> Stop {
 /// The previous worker is fenced, so no transaction is open below the high watermark.
 fn restore(
     task: &Task,
-    place: &Place,
+    place: &StoreConfig,
     cluster: &Cluster,
     reporter: &mut Reporter<'_>,
 ) -> Result<(Store, i64), Stop> {

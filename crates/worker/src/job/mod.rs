@@ -10,6 +10,7 @@ mod migration;
 mod outbox;
 mod pinned;
 mod redrive;
+mod replication;
 mod report;
 mod room;
 mod running;
@@ -30,22 +31,22 @@ use crate::pipeline::Pipeline;
 use crate::source::{Extent, Progress, Reader as _, Streams, Topic, stable_ends};
 use crate::stop::Stop;
 use crate::widening::Widener;
-use crate::{clock, connector, manage, replication};
+use crate::{clock, connector, manage};
 use base::planted;
 use checkpoint::{Checkpoint, FORMAT, format_at};
 use dataflow::State;
 use group::Group;
 use jobs::protocol::Task;
 use jobs::{Frontier, state_gap};
-pub(crate) use log::{Commit, Log};
+use log::{Commit, Log};
 use outbox::Outbox;
-pub(crate) use report::Reporter;
+use report::Reporter;
 use running::{COMMIT_BYTES, Cycle, Running, Target};
 use sender::Sender;
 use sql::{Definition, Job, Key, Replication, Secrets};
 use status::Monitor;
 use std::collections::{BTreeMap, BTreeSet};
-pub(crate) use store::{Mark, Place, Store};
+use store::{Mark, Store, StoreConfig};
 
 /// The most bytes in a batch of several records.
 const BATCH_BYTES: usize = 512 << 10;
@@ -58,13 +59,10 @@ pub(crate) fn run(task: &Task, cluster: &Cluster, parent: &Parent, memory_bytes:
     let secrets =
         task.secrets.as_deref().and_then(|json| serde_json::from_str(json).ok()).unwrap_or_default();
     let definition = manage::definition(&task.definition)?;
-    let place = Place { directory: task.directory.clone().into(), memory_bytes };
+    let place = StoreConfig { directory: task.directory.clone().into(), memory_bytes };
     if let Some(options) = Replication::of(&definition, &secrets)? {
-        return replication::run(
-            replication::Job { task, options, generation: definition.generation, place },
-            cluster,
-            parent,
-        );
+        let job = crate::replication::Job { task, options, generation: definition.generation };
+        return replication::run(job, &place, cluster, parent);
     }
     let job = definition.plan(&secrets)?;
     if !task.released.is_empty() {

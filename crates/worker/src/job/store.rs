@@ -50,12 +50,12 @@ pub(crate) struct Store {
 pub(crate) struct Ingestion(std::thread::JoinHandle<fjall::Result<()>>);
 
 /// Where a store is, and how much memory it may use.
-pub(crate) struct Place {
+pub(crate) struct StoreConfig {
     pub(crate) directory: PathBuf,
     pub(crate) memory_bytes: u64,
 }
 
-impl Place {
+impl StoreConfig {
     /// Opens the store, or a new one in place of one that cannot be opened.
     pub(crate) fn open(&self) -> Result<Store, Stop> {
         for _ in 0..ATTEMPTS {
@@ -193,7 +193,7 @@ mod tests {
     #[test]
     fn writes_wait_until_memtables_are_flushed() {
         let directory = tempfile::tempdir().expect("there is a temporary directory");
-        let place = Place { directory: directory.path().into(), memory_bytes: 64 << 20 };
+        let place = StoreConfig { directory: directory.path().into(), memory_bytes: 64 << 20 };
         let store = place.open().ok().expect("it is new");
         for round in 0..3 {
             let entries = (0..40).map(|key| (vec![key, round], Some(vec![key; 1 << 20])));

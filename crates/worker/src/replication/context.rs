@@ -2,12 +2,12 @@
 
 use super::halt::Halt;
 use super::monitor::Monitor;
+use super::runtime::Runtime;
 use super::state::ReplicationState;
 use super::watch::{self, Watch};
 use super::{Job, publication_names, server, slot_name};
 use crate::clock;
 use crate::cluster::Cluster;
-use crate::job::Place;
 use crate::stop::Stop;
 use client::ProducerRecord;
 use jobs::protocol::Task;
@@ -23,9 +23,9 @@ const POLL: Duration = Duration::from_millis(20);
 pub(super) struct Context<'a> {
     pub(super) task: &'a Task,
     pub(super) cluster: &'a Cluster,
+    pub(super) runtime: &'a dyn Runtime,
     pub(super) options: Replication,
     pub(super) generation: u32,
-    pub(super) place: Place,
     pub(super) source: Allowed,
     pub(super) target: Option<Allowed>,
     pub(super) slot: String,
@@ -40,10 +40,11 @@ impl<'a> Context<'a> {
     pub(super) fn new(
         job: Job<'a>,
         cluster: &'a Cluster,
+        runtime: &'a dyn Runtime,
         state: ReplicationState<'a>,
         monitor: Monitor<'a>,
     ) -> Result<Self, Stop> {
-        let Job { task, options, generation, place } = job;
+        let Job { task, options, generation } = job;
         let allowed = |login| server(login)?.allowed_for(task);
         let (source, target) = (allowed(&options.source)?, options.target.as_ref().map(allowed).transpose()?);
         let (slot, watch) = (slot_name(task), monitor.watch.clone());
@@ -55,9 +56,9 @@ impl<'a> Context<'a> {
         Ok(Self {
             task,
             cluster,
+            runtime,
             options,
             generation,
-            place,
             source,
             target,
             slot,
@@ -72,7 +73,7 @@ impl<'a> Context<'a> {
     pub(super) fn commit(&self, records: Vec<ProducerRecord>, entries: Vec<[String; 2]>) -> Result<(), Stop> {
         let (mut state, mut monitor) = (self.state.borrow_mut(), self.monitor.borrow_mut());
         state.head.complete_ms = monitor.complete_ms;
-        state.commit(records, entries, &mut monitor.reporter)?;
+        state.commit(records, entries, &mut monitor.status)?;
         monitor.note(&state.head);
         Ok(())
     }

@@ -12,11 +12,13 @@ mod cutover;
 mod database;
 mod feed;
 mod halt;
+pub(crate) mod index;
 mod monitor;
 mod plan;
 mod preflight;
 mod register;
 mod release;
+pub(crate) mod runtime;
 mod shape;
 mod source;
 mod state;
@@ -25,16 +27,18 @@ mod topics;
 mod verify;
 mod watch;
 
+pub(crate) use state::BATCH_BYTES;
+
 use crate::cluster::Cluster;
-use crate::job::{Place, Reporter};
-use crate::parent::Parent;
 use crate::stop::Stop;
 use attempt::{Attempt, Memory};
 use context::Context;
 use halt::Halt;
+use jobs::Status;
 use jobs::protocol::Task;
 use postgres::guard;
 use postgres::server::Server;
+use runtime::Runtime;
 use sql::{Login, Replication};
 use std::time::Duration;
 
@@ -46,7 +50,6 @@ pub(crate) struct Job<'a> {
     pub(crate) task: &'a Task,
     pub(crate) options: Replication,
     pub(crate) generation: u32,
-    pub(crate) place: Place,
 }
 
 pub(crate) fn server(Login { side, url, user, password }: &Login) -> sql::Result<Server> {
@@ -63,7 +66,13 @@ fn publication_names(task: &Task) -> [String; 2] {
     ["inserts", "updates"].map(|name| format!("{}_{name}", slot_name(task)))
 }
 
-pub(crate) fn run(job: Job<'_>, cluster: &Cluster, parent: &Parent) -> Result<(), Stop> {
+/// Runs a replication until it fails, or does what else its task says. Only a job that needs its state calls
+/// `open_runtime`, because that fences the previous worker.
+pub(crate) fn run<R: Runtime>(
+    job: Job<'_>,
+    cluster: &Cluster,
+    open_runtime: impl FnOnce() -> Result<R, Stop>,
+) -> Result<(), Stop> {
     let task = job.task;
     if !task.released.is_empty() {
         return release::run(&job, cluster);
@@ -72,13 +81,13 @@ pub(crate) fn run(job: Job<'_>, cluster: &Cluster, parent: &Parent) -> Result<()
         guard::stand_by(vec![(server(&job.options.source)?.allowed_for(task)?, updates)]);
         return Ok(());
     }
-    let mut reporter = Reporter::new(parent);
-    let state = state::ReplicationState::open(&job, cluster, &mut reporter)?;
-    let mut monitor = monitor::Monitor::new(reporter, slot_name(task), &state.head);
+    let (runtime, mut status) = (open_runtime()?, Status::default());
+    let state = state::ReplicationState::open(&job, &runtime, &mut status)?;
+    let mut monitor = monitor::Monitor::new(&runtime, status, slot_name(task), &state.head);
     if task.is_paused {
         return monitor.report_paused();
     }
-    let (cx, mut memory) = (Context::new(job, cluster, state, monitor)?, Memory::default());
+    let (cx, mut memory) = (Context::new(job, cluster, &runtime, state, monitor)?, Memory::default());
     let mut pause = PAUSE_MIN;
     loop {
         let Err(halt) = Attempt::start(&cx, &mut memory).and_then(Attempt::run);

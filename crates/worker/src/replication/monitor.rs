@@ -1,11 +1,11 @@
 //! Derives the status of a replication.
 
+use super::runtime::Runtime;
 use super::state::Head;
 use super::watch::Watch;
 use crate::clock;
-use crate::job::Reporter;
 use crate::stop::Stop;
-use jobs::{Blocked, Frontier, Slot, State, Warning, WarningKind};
+use jobs::{Blocked, Frontier, Slot, State, Status, Warning, WarningKind};
 use postgres::slot::{SILENT_MILLIS, is_recent};
 use std::time::{Duration, Instant};
 
@@ -17,7 +17,8 @@ const WARNINGS_MAX: usize = 20;
 pub(super) const GUARD_OPTION: &str = "'source.guard'";
 
 pub(super) struct Monitor<'a> {
-    pub(super) reporter: Reporter<'a>,
+    runtime: &'a dyn Runtime,
+    pub(super) status: Status,
     pub(super) watch: Watch,
     slot: String,
     activity: Option<Activity>,
@@ -39,17 +40,17 @@ struct Activity {
 }
 
 impl<'a> Monitor<'a> {
-    pub(super) fn new(reporter: Reporter<'a>, slot: String, head: &Head) -> Self {
+    pub(super) fn new(runtime: &'a dyn Runtime, status: Status, slot: String, head: &Head) -> Self {
         let (watch, complete_ms) = (Watch::default(), head.complete_ms);
         let (activity, obstacle, script) = Default::default();
         let mut monitor =
-            Self { reporter, watch, slot, activity, obstacle, is_started: false, complete_ms, script };
+            Self { runtime, status, watch, slot, activity, obstacle, is_started: false, complete_ms, script };
         monitor.note(head);
         monitor
     }
 
     pub(super) fn note(&mut self, head: &Head) {
-        let status = &mut self.reporter.status;
+        let status = &mut self.status;
         (status.records_in, status.rows_out, status.dead_letters) =
             (Some(head.records_in), Some(head.rows_out), Some(0));
         (status.rejected_rows, status.receipt, status.warnings) =
@@ -85,13 +86,13 @@ impl<'a> Monitor<'a> {
     }
 
     pub(super) fn report_paused(&mut self) -> Result<(), Stop> {
-        self.reporter.status.slots = vec![Slot { name: self.slot.clone(), ..Slot::default() }];
-        self.reporter.send(State::Paused, None)
+        self.status.slots = vec![Slot { name: self.slot.clone(), ..Slot::default() }];
+        self.runtime.report(&self.status, State::Paused, None)
     }
 
     /// Sends the status, if that is due. `delay` is a database, and the time for which the job has been waiting for it.
     pub(super) fn report(&mut self, delay: Option<(&str, Duration)>) -> Result<(), Stop> {
-        if !self.reporter.is_due() {
+        if !self.runtime.is_report_due() {
             return Ok(());
         }
         let (facts, complete_ms) = (self.watch.facts(), self.complete_ms);
@@ -101,10 +102,10 @@ impl<'a> Monitor<'a> {
             checked_ms: facts.checked_ms,
             complete_ms,
         };
-        let has_begun = self.is_started || complete_ms.is_some() || self.reporter.status.records_in > Some(0);
+        let has_begun = self.is_started || complete_ms.is_some() || self.status.records_in > Some(0);
         let slots = Vec::from_iter((facts.has_slot || has_begun).then_some(slot));
         let outage = facts.link.outage().map(|cause| format!("the source: {cause}"));
-        let warnings = &mut self.reporter.status.warnings;
+        let warnings = &mut self.status.warnings;
         warnings.retain(|warning| {
             ![WarningKind::SlowsSource, WarningKind::UnguardedSource].contains(&warning.kind)
         });
@@ -130,12 +131,12 @@ impl<'a> Monitor<'a> {
                 (State::Starting, Some(activity.map_or_else(|| "connecting".to_owned(), |(text, _)| text)))
             }
         };
-        let status = &mut self.reporter.status;
+        let status = &mut self.status;
         status.is_current = complete_ms.is_some_and(|at| clock::now_millis() - at < CURRENT_MILLIS);
         (status.slots, status.lag) = (slots, status.is_current.then_some(0));
         status.blocked = self.obstacle.as_ref().and_then(|(_, blocked)| blocked.clone());
         status.frontier = Some(Frontier { complete_ms, aligned_ms: complete_ms, ..Frontier::default() });
-        self.reporter.send(state, detail)
+        self.runtime.report(&self.status, state, detail)
     }
 }
 

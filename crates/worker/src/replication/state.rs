@@ -2,17 +2,16 @@
 
 use super::Job;
 use super::register::{Entry, Progress};
-use crate::cluster::Cluster;
-use crate::job::{Commit, Log, Reporter};
+use super::runtime::Runtime;
 use crate::stop::Stop;
 use client::ProducerRecord;
-use dataflow::{Space, State};
-use jobs::{Command, Operation, Receipt, Warning, state_gap};
+use dataflow::Space;
+use jobs::{Command, Operation, Receipt, Status, Warning, state_gap};
 use postgres::server::Server;
 use serde::{Deserialize, Serialize};
 
 /// The most bytes in a batch of several records.
-pub(super) const BATCH_BYTES: usize = 256 << 10;
+pub(crate) const BATCH_BYTES: usize = 256 << 10;
 const SKIPS_MAX: usize = 1_000;
 /// The collections of a job with a query have lower numbers.
 const HEAD: Space = Space::of_caller(0, 16);
@@ -47,7 +46,7 @@ impl Head {
 
 /// The durable state of a replication, in its state topic.
 pub(super) struct ReplicationState<'a> {
-    log: Log<'a>,
+    runtime: &'a dyn Runtime,
     /// The next commit stores it.
     pub(super) head: Head,
 }
@@ -57,16 +56,9 @@ fn invalid(error: &serde_json::Error) -> Stop {
 }
 
 impl<'a> ReplicationState<'a> {
-    pub(super) fn open(
-        job: &Job<'_>,
-        cluster: &'a Cluster,
-        reporter: &mut Reporter<'_>,
-    ) -> Result<Self, Stop> {
-        let mut state = Self {
-            log: Log::open(job.task, &job.place, cluster, BATCH_BYTES, reporter)?,
-            head: Head::default(),
-        };
-        let store = state.open_store();
+    pub(super) fn open(job: &Job<'_>, runtime: &'a dyn Runtime, status: &mut Status) -> Result<Self, Stop> {
+        let mut state = Self { runtime, head: Head::default() };
+        let store = runtime.state();
         let stored = store.get(&HEAD.key(&[]))?.map(|json| serde_json::from_slice(&json));
         if store.get(&state_gap::KEY)? == Some(state_gap::value(&job.task.definition))
             || (stored.is_none() && job.task.has_committed)
@@ -87,11 +79,7 @@ impl<'a> ReplicationState<'a> {
             );
         }
         // A skip has its receipt only once it is stored.
-        state.commit(Vec::new(), Vec::new(), reporter).map(|()| state)
-    }
-
-    fn open_store(&self) -> State {
-        State::new(Box::new(self.log.store.clone()), None)
+        state.commit(Vec::new(), Vec::new(), status).map(|()| state)
     }
 
     /// The job's command, unless it is done.
@@ -102,7 +90,8 @@ impl<'a> ReplicationState<'a> {
     }
 
     pub(super) fn entries(&self) -> Result<Vec<Entry>, Stop> {
-        self.open_store()
+        self.runtime
+            .state()
             .prefixed(&ENTRIES.key(&[]))
             .map(|entry| serde_json::from_slice(&entry?.1).map_err(|error| invalid(&error)))
             .collect()
@@ -112,16 +101,13 @@ impl<'a> ReplicationState<'a> {
         &mut self,
         records: Vec<ProducerRecord>,
         entries: Vec<[String; 2]>,
-        reporter: &mut Reporter<'_>,
+        status: &mut Status,
     ) -> Result<(), Stop> {
-        let mut store = self.open_store();
+        let mut store = self.runtime.state();
         for [name, entry] in entries {
             store.put(ENTRIES.key(&[name.as_bytes()]), entry.into_bytes());
         }
         store.put(HEAD.key(&[]), serde_json::json!(self.head).to_string().into_bytes());
-        let mut commit = Commit::new(records, &mut store);
-        self.log.transact(&mut commit, reporter)?;
-        reporter.status.state_bytes = Some(self.log.store.bytes());
-        self.log.store(&commit).map_err(|stop| Stop::Retry(sql::Error::from(stop).message))
+        self.runtime.commit(records, &mut store, status)
     }
 }

@@ -2,18 +2,20 @@
 
 mod capture;
 
-pub(crate) use capture::{Captured, Stored};
+pub(crate) use capture::Captured;
 
-use super::interface::{Connector, Source};
+use super::interface::{Connector, Source, Stored};
+use crate::record::Record;
 use crate::stop::Stop;
-use capture::Capture;
-use jobs::Slot;
+use capture::{Capture, StoredRows};
 use jobs::protocol::Task;
+use jobs::{Slot, Warning};
 use postgres::guard;
 use postgres::sink::{self, PostgresSink};
 use sql::{Result, Table};
 use std::sync::Arc;
 use tokio::sync::Notify;
+use worker_base::finding::Finding;
 use worker_base::sink::Sink;
 
 pub(super) struct Postgres;
@@ -55,5 +57,53 @@ impl Connector for Postgres {
 
     fn release(&self, table: &Table, task: &Task) -> Result<(), Stop> {
         Capture::release(table, task)
+    }
+}
+
+impl Source for Capture {
+    fn poll(
+        &mut self,
+        place: (&mut Captured, &mut i64),
+        stored: Stored<'_>,
+    ) -> Result<Option<Vec<Record>>, Stop> {
+        Self::poll(self, place, &stored)
+    }
+
+    fn confirm(&self, committed: &Captured) {
+        Self::confirm(self, committed);
+    }
+
+    fn is_current(&self, captured: &Captured) -> bool {
+        Self::is_current(self, captured)
+    }
+
+    fn activity(&self) -> Option<(&'static str, bool)> {
+        Self::activity(self)
+    }
+
+    fn outage(&self) -> Option<String> {
+        Self::outage(self)
+    }
+
+    fn slot(&self) -> Slot {
+        Self::slot(self)
+    }
+
+    fn risks(&self) -> Vec<Warning> {
+        Self::risks(self)
+    }
+
+    fn take_findings(&mut self, table: &str) -> Vec<Finding> {
+        Self::take_findings(self, table)
+    }
+}
+
+impl StoredRows for Stored<'_> {
+    fn latest(&self, key: &[u8]) -> Result<Option<Record>, Stop> {
+        Ok(self.0.latest(key, self.1)?)
+    }
+
+    fn latest_from(&self, from: &[u8]) -> Result<Vec<(Vec<u8>, Record)>, Stop> {
+        Ok(self.0.latest_from(from, self.1)?)
     }
 }

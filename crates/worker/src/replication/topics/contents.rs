@@ -1,11 +1,10 @@
 //! The rows that the events of a topic leave, for comparing them with a table. They spill to disk, and are discarded
 //! afterwards, so the job's state does not grow with its tables.
 
-use crate::job::{Mark, Place, Store};
 use crate::record::Record;
 use crate::replication::context::Context;
+use crate::replication::runtime::SpillStore;
 use crate::replication::shape::Shape;
-use crate::source::{Extent, Reader as _, Topic, stable_ends};
 use crate::stop::Stop;
 use bytes::Bytes;
 use client::OffsetSpec;
@@ -21,9 +20,9 @@ const POLL: Duration = Duration::from_millis(5);
 const ROWS: [u8; 1] = [0];
 
 pub(super) struct Contents {
+    /// It reads from the store, so it has to be dropped first.
     rows: State,
-    store: Option<Store>,
-    place: Place,
+    store: Box<dyn SpillStore>,
     /// The columns that count, because events keep those that the table has lost.
     columns: BTreeSet<String>,
 }
@@ -54,12 +53,9 @@ fn parse(json: &[u8]) -> Option<JsonText<'_>> {
 
 impl Contents {
     pub(super) fn new(cx: &Context<'_>, table: &Shape) -> Self {
-        let place =
-            Place { directory: cx.place.directory.join("compared"), memory_bytes: cx.place.memory_bytes };
         Self {
             rows: State::default(),
-            store: None,
-            place,
+            store: cx.runtime.spill_store(),
             columns: table.stored().map(|column| column.name.clone()).collect(),
         }
     }
@@ -73,16 +69,14 @@ impl Contents {
     ) -> Result<(), Stop> {
         // The markers of the last commit follow its response.
         let ends = cx.cluster.offsets(topic, OffsetSpec::Latest)?;
-        while stable_ends(cx.cluster, topic)?.iter().any(|(index, stable)| ends.get(index) > Some(stable)) {
+        while cx.runtime.stable_ends(topic)?.iter().any(|(index, stable)| ends.get(index) > Some(stable)) {
             cx.sleep(POLL)?;
         }
-        let mut records = Topic::open(cx.cluster, topic, Extent::default())?;
-        while let Some(batch) = records.as_mut().map_or(Ok(None), Topic::next)? {
+        cx.runtime.read_topic(topic, &mut |batch| {
             cx.count_rows(batch.len());
             cx.report()?;
-            batch.into_iter().try_for_each(|record| self.add(record, partitions))?;
-        }
-        Ok(())
+            batch.into_iter().try_for_each(|record| self.add(record, partitions))
+        })
     }
 
     fn add(&mut self, Record { key, value, .. }: Record, partitions: &BTreeSet<String>) -> Result<(), Stop> {
@@ -204,19 +198,9 @@ impl Contents {
             self.rows.put(key, held.encode())
         }
         if self.rows.changed_bytes() >= MEMORY_BYTES {
-            let store = self.store.take().map_or_else(|| self.place.replace(None), Ok)?;
-            let written = store.write(self.rows.take_changes(), Mark { offset: 0, millis: 0 });
-            written.map_err(|error| Stop::Retry(error.to_string()))?;
-            (self.rows, self.store) = (State::new(Box::new(store.clone()), None), Some(store));
+            self.store.spill(&mut self.rows)?;
         }
         Ok(())
-    }
-}
-
-impl Drop for Contents {
-    fn drop(&mut self) {
-        (self.rows, self.store) = (State::default(), None);
-        self.place.discard();
     }
 }
 

@@ -1,7 +1,7 @@
 //! The topic of each table, and the declaration with which SQL reads it.
 
 use crate::cluster::Offsets;
-use crate::replicated::{self, Description};
+use crate::replication::index::{self, Description};
 use crate::replication::shape::{Catalog, Column, Name, Shape};
 use postgres::quoting::joined;
 use postgres::values::sql_type;
@@ -87,7 +87,7 @@ pub(in crate::replication) fn check_names(prefix: &str, catalog: &Catalog) -> Re
 pub(super) fn description(topic: &str, shape: &Shape, starts: &Offsets, caveat: Option<String>) -> String {
     let column = |own: &Column| {
         let sql_type = types::name(&sql_type(shape.base_type(own).0));
-        replicated::Column { name: own.name.clone(), r#type: own.type_name.clone(), sql_type }
+        index::Column { name: own.name.clone(), r#type: own.type_name.clone(), sql_type }
     };
     // SQL cannot read a column with the name of a hidden one. Without a primary key, it follows the keys of the records.
     let is_visible = |name: &String| Hidden::named(name).is_none();

@@ -5,9 +5,9 @@ use super::names::{self, Owner};
 use crate::clock;
 use crate::cluster::Offsets;
 use crate::record::RECORD_BYTES_MAX;
-use crate::replicated::{Description, descriptions, index_of, index_topic};
 use crate::replication::context::Context;
 use crate::replication::halt::Halt;
+use crate::replication::index::{Description, index_of, index_topic};
 use crate::replication::plan::{is_readable_as, is_same_table};
 use crate::replication::register::{Entry, foreign_rows};
 use crate::replication::shape::{Catalog, Name, Shape};
@@ -73,7 +73,7 @@ pub(super) fn abandon_all(cx: &Context<'_>) -> Result<(), Stop> {
     let (entries, mut records) = (cx.state.borrow().entries()?, Vec::new());
     let topics = BTreeSet::from_iter(entries.into_iter().map(|entry| entry.topic));
     for index in BTreeSet::from_iter(topics.iter().filter_map(|topic| index_of(topic))) {
-        let own = descriptions(cx.cluster, &index, |topic| topics.contains(topic))?.into_iter();
+        let own = cx.runtime.descriptions(&index, &|topic| topics.contains(topic))?.into_iter();
         records.extend(own.filter(|(_, old)| old.caveat.is_none()).map(|(topic, old)| {
             let caveat = Some("gets no more changes: its replication has no 'topic.prefix' now".to_owned());
             index_record(&topic, serde_json::json!(Description { caveat, ..old }).to_string())

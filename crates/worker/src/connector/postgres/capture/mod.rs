@@ -12,10 +12,9 @@ mod source;
 mod storage;
 mod table;
 
+use crate::record::Record;
 use crate::stop::Stop;
-use crate::upsert::ByRecord;
 use database::Database;
-use dataflow::State;
 use feed::{Feed, Message};
 use jobs::protocol::Task;
 use postgres::server::Allowed;
@@ -51,9 +50,14 @@ struct Position {
     at: ledger::Position,
 }
 
-/// The latest records of a table.
-#[derive(Clone, Copy)]
-pub(crate) struct Stored<'a>(pub(crate) &'a ByRecord, pub(crate) &'a State);
+/// The latest record of each key of a table, in the state of the job.
+pub(crate) trait StoredRows {
+    /// The latest record with a key.
+    fn latest(&self, key: &[u8]) -> Result<Option<Record>, Stop>;
+
+    /// A batch of the latest records, each with its key in the state, from such a key on.
+    fn latest_from(&self, from: &[u8]) -> Result<Vec<(Vec<u8>, Record)>, Stop>;
+}
 
 pub(crate) struct Capture {
     feed: Feed,

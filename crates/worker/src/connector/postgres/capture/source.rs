@@ -2,9 +2,8 @@
 
 use super::feed::{Obsolete, Phase};
 use super::row::{self, Change};
-use super::{Capture, Captured, Position, Stored};
+use super::{Capture, Captured, Position, StoredRows};
 use crate::clock;
-use crate::connector::Source;
 use crate::record::{BATCH_BYTES, REJECTED_HEADER, Record};
 use crate::stop::Stop;
 use bytes::Bytes;
@@ -17,16 +16,16 @@ use worker_base::finding::Finding;
 /// A table is current if all changes up to so long ago are read.
 const CURRENT_MILLIS: i64 = 3_000;
 
-impl Source for Capture {
-    fn poll(
+impl Capture {
+    /// The next records, without waiting for any. Advances the position and the offset. `None` if nothing has arrived.
+    pub(crate) fn poll(
         &mut self,
         (captured, offset): (&mut Captured, &mut i64),
-        stored: Stored<'_>,
+        stored: &impl StoredRows,
     ) -> Result<Option<Vec<Record>>, Stop> {
         let mut records = Vec::new();
         if let Some(below) = captured.obsolete_below {
-            let (latest, timestamp) =
-                (stored.0.latest_from(&self.swept, stored.1)?, Some(clock::now_millis()));
+            let (latest, timestamp) = (stored.latest_from(&self.swept)?, Some(clock::now_millis()));
             self.swept = latest.last().map(|(place, _)| [place, &[0][..]].concat()).unwrap_or_default();
             captured.obsolete_below.take_if(|_| latest.is_empty());
             let obsolete = latest.into_iter().filter(|(_, record)| record.offset < below);
@@ -59,7 +58,8 @@ impl Source for Capture {
         Ok(Some(records))
     }
 
-    fn take_findings(&mut self, table: &str) -> Vec<Finding> {
+    /// The columns that were rounded or left out since the last call.
+    pub(crate) fn take_findings(&mut self, table: &str) -> Vec<Finding> {
         let rounded = std::mem::take(&mut self.rounded).into_iter().map(|column| {
             (
                 format!("values of {column} in {table} are rounded to their declared type"),
@@ -81,26 +81,31 @@ impl Source for Capture {
         rounded.chain(added).map(finding).collect()
     }
 
-    fn risks(&self) -> Vec<Warning> {
+    /// How the job can harm the source at the moment.
+    pub(crate) fn risks(&self) -> Vec<Warning> {
         self.feed.facts().risks.warnings("'ottla.source.guard'").collect()
     }
 
-    fn outage(&self) -> Option<String> {
+    /// Why no changes arrive, if that has lasted for a while.
+    pub(crate) fn outage(&self) -> Option<String> {
         self.feed.outage()
     }
 
-    fn confirm(&self, committed: &Captured) {
+    /// Lets the slot discard the changes before a committed position.
+    pub(crate) fn confirm(&self, committed: &Captured) {
         committed.position.into_iter().for_each(|position| self.feed.confirm(position.at.lsn));
     }
 
-    fn is_current(&self, captured: &Captured) -> bool {
+    /// Whether all but the latest changes are read at a position.
+    pub(crate) fn is_current(&self, captured: &Captured) -> bool {
         captured.is_loaded()
             && self.feed.is_empty()
             && self.rest.is_none()
             && self.complete_ms.is_some_and(|at| clock::now_millis() - at < CURRENT_MILLIS)
     }
 
-    fn activity(&self) -> Option<(&'static str, bool)> {
+    /// The step that precedes streaming, and whether that step yields rows.
+    pub(crate) fn activity(&self) -> Option<(&'static str, bool)> {
         match self.feed.facts().phase {
             Phase::Connecting => Some(("connecting", false)),
             Phase::CreatingSlot => Some(("creating its slot, which waits for open transactions", false)),
@@ -109,7 +114,8 @@ impl Source for Capture {
         }
     }
 
-    fn slot(&self) -> Slot {
+    /// The status of its slot.
+    pub(crate) fn slot(&self) -> Slot {
         let facts = self.feed.facts();
         Slot {
             name: self.slot.clone(),
@@ -124,7 +130,7 @@ impl Source for Capture {
 fn resolve(
     changes: &mut VecDeque<(Change, Option<Position>)>,
     position: &mut Option<Position>,
-    Stored(upserts, state): Stored<'_>,
+    rows: &impl StoredRows,
 ) -> Result<Vec<Record>, Stop> {
     let (mut records, mut bytes) = (Vec::with_capacity(changes.len()), 0);
     let mut written: HashMap<Bytes, Bytes> = HashMap::new();
@@ -135,7 +141,7 @@ fn resolve(
         *position = after;
         // The dataflow also gets the row that it replaces.
         let stored = after
-            .and_then(|_| upserts.latest(old_key.as_ref().unwrap_or(&key), state).transpose())
+            .and_then(|_| rows.latest(old_key.as_ref().unwrap_or(&key)).transpose())
             .transpose()?
             .and_then(|record| record.value);
         if let Some(partial) = row.as_mut().filter(|_| !unchanged.is_empty()) {
