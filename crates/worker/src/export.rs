@@ -4,6 +4,7 @@ use crate::cluster::Cluster;
 use crate::format::{Payload, Schemas, encoded_column};
 use crate::parent::Parent;
 use crate::record::Record;
+use crate::script::catalog;
 use crate::source::{Extent, Reader as _, Topic};
 use crate::stop::Stop;
 use crate::{catalog, manage};

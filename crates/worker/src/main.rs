@@ -22,7 +22,6 @@ mod pipeline;
 mod query;
 mod replacement;
 mod replicated;
-mod replication;
 mod script;
 mod source;
 mod upsert;

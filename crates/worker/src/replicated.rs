@@ -2,9 +2,9 @@
 
 use crate::clock;
 use crate::cluster::{Cluster, Offsets};
-use crate::replication::index::{Description, index_of};
 use crate::source::{Extent, Reader as _, Topic};
 use crate::stop::Stop;
+use cdc::replication::index::{Description, index_of};
 use client::{ErrorCode, OffsetSpec};
 use jobs::{Warning, WarningKind};
 use sql::{Job, Source, types};

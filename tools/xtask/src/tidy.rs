@@ -140,10 +140,12 @@ const EDGES: &[(&str, &[&str])] = &[
     ("sql", &["dataflow", "input", "kernels"]),
     ("worker-base", &["base", "client", "jobs", "sql"]),
     ("postgres", &["base", "formats", "jobs", "sql", "tls", "worker-base"]),
+    ("cdc", &["base", "client", "dataflow", "formats", "jobs", "postgres", "sql", "worker-base"]),
     (
         "worker",
         &[
             "base",
+            "cdc",
             "input",
             "client",
             "dataflow",

@@ -1,9 +1,9 @@
 //! What a job needs of a connector.
 
-use super::Captured;
 use crate::record::Record;
 use crate::stop::Stop;
 use crate::upsert::ByRecord;
+use cdc::capture::Captured;
 use dataflow::State;
 use jobs::protocol::Task;
 use jobs::{Slot, Warning};

@@ -7,7 +7,6 @@ mod opensearch;
 mod postgres;
 mod web;
 
-pub(crate) use self::postgres::Captured;
 pub(crate) use interface::{Connector, Source, Stored};
 
 /// `None` for a topic.

@@ -61,7 +61,7 @@ pub(crate) fn run(task: &Task, cluster: &Cluster, parent: &Parent, memory_bytes:
     let definition = manage::definition(&task.definition)?;
     let place = StoreConfig { directory: task.directory.clone().into(), memory_bytes };
     if let Some(options) = Replication::of(&definition, &secrets)? {
-        let job = crate::replication::Job { task, options, generation: definition.generation };
+        let job = cdc::replication::Job { task, options, generation: definition.generation };
         return replication::run(job, &place, cluster, parent);
     }
     let job = definition.plan(&secrets)?;

@@ -1,6 +1,6 @@
 //! A `read_committed` consumer that returns batches of about the same size.
 
-use super::{BATCH_BYTES, BATCH_RECORDS, Record};
+use super::{BATCH_BYTES, BATCH_RECORDS};
 use crate::cluster::{Cluster, Offsets};
 use crate::stop::Stop;
 use base::Span;

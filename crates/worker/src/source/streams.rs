@@ -11,9 +11,10 @@ use super::topic::stable_ends;
 use super::watch::Watch;
 use crate::clock;
 use crate::cluster::{Cluster, Offsets};
-use crate::connector::{self, Captured, Source, Stored};
+use crate::connector::{self, Source, Stored};
 use crate::stop::Stop;
 use base::{EndOffset, Span, planted};
+use cdc::capture::Captured;
 use client::{OffsetSpec, Seek, TopicDescription};
 use dataflow::Observed;
 use jobs::Slot;
@@ -23,6 +24,7 @@ use sql::Table;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
+use worker_base::finding::Finding;
 
 const FETCH_WAIT: Span = Span::from_millis(250);
 /// An older response says nothing about the present.
@@ -163,7 +165,7 @@ impl<'a> Streams<'a> {
         }
     }
 
-    pub(crate) fn take_findings(&mut self) -> impl Iterator<Item = worker_base::finding::Finding> {
+    pub(crate) fn take_findings(&mut self) -> impl Iterator<Item = Finding> {
         self.captures.iter_mut().flat_map(|(name, capture)| capture.take_findings(name))
     }
 
