@@ -2,7 +2,9 @@
 
 mod apply;
 
-use crate::connect::{Connect, Done, Failure, block_on};
+use crate::arguments::principal;
+use crate::connect::{Connect, block_on};
+use crate::failure::{Done, Failure};
 use crate::output::{Json, Output, note, say, show, table};
 use crate::role::role_members;
 use admin::permissions::{Decided, NO_HOST, RoleMember, acl_set, acls_of, to_rule, who_can};
@@ -147,14 +149,6 @@ impl Acl {
             Self::Explain(explain) => block_on(explain.run()),
             Self::WhoCan(who_can) => block_on(who_can.run()),
         }
-    }
-}
-
-pub(crate) fn principal(text: &str) -> Result<String, String> {
-    match text.split_once(':') {
-        _ if text.is_empty() => Err("expected a name".into()),
-        Some(_) => Ok(text.to_owned()),
-        None => Ok(format!("User:{text}")),
     }
 }
 

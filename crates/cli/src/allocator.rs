@@ -43,8 +43,8 @@ pub(crate) fn configure() {}
 #[cfg(not(target_env = "gnu"))]
 pub(crate) fn trim() {}
 
-#[cfg(test)]
 #[cfg(target_env = "gnu")]
+#[cfg(test)]
 mod tests {
     use crate::serve::LogForm;
     use std::process::Command;

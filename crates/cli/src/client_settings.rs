@@ -1,8 +1,7 @@
 //! Resolves what Kafka client settings refer to on this machine: config providers, and the JAAS file in `KAFKA_OPTS`.
 
-use crate::connect::{Done, Failure};
+use crate::failure::{Done, Failure};
 use crate::output::note;
-use crate::profile::BROKERS;
 use auth::jaas::{LoginModule, file_in_java_options};
 use client::Security;
 use cluster::config::Overrides;
@@ -11,6 +10,8 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 
+/// The key of the brokers in the settings of a client.
+pub(crate) const BROKERS: &str = "bootstrap.servers";
 /// The value of `ssl.ca.location` that means the CAs of the system.
 pub(crate) const SYSTEM_CAS: &str = "probe";
 

@@ -7,7 +7,8 @@ mod logs;
 mod recover;
 mod upgrade;
 
-use crate::connect::{Connect, Done, Failure, block_on};
+use crate::connect::{Connect, block_on};
+use crate::failure::{Done, Failure};
 use crate::members::{Add, Drain, Remove};
 use crate::output::{Json, Output, list, show, table};
 use crate::throttle::Unthrottle;

@@ -1,8 +1,9 @@
 //! `ottla config …`
 
-use crate::connect::{Connect, Done, Failure, block_on};
+use crate::arguments::key_value;
+use crate::connect::{Connect, block_on};
+use crate::failure::{Done, Failure};
 use crate::output::{Json, Output, note, say, show, table};
-use crate::topic::key_value;
 use clap::{Args, Subcommand};
 use client::{AlterOp, ConfigEntry, ConfigResource};
 use cluster::config::{ResourceKind, why_ineffective};

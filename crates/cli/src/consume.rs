@@ -3,10 +3,11 @@
 mod queue;
 mod stall;
 
-use crate::connect::{Connect, Done, Failure, block_on, hint};
+use crate::connect::{Connect, block_on};
+use crate::failure::{Done, Failure, hint};
 use crate::format::{Format, Shown};
 use crate::output::{Json, Output, base64, note};
-use crate::place::Place;
+use crate::place::LogPosition;
 use crate::schema::{self, Schemas};
 use base::EndOffset;
 use bytes::Bytes;
@@ -34,10 +35,10 @@ pub(crate) struct Consume {
     /// The start offset: beginning, end, an offset, -N for the last N of each partition, or @TIME: milliseconds since
     /// 1970, 2026-12-20T10:00+01:00 (UTC without a zone), or @-90m for 90 minutes ago.
     #[arg(short, long, default_value = "beginning", allow_hyphen_values = true, value_name = "WHERE")]
-    offset: Place,
+    offset: LogPosition,
     /// Where to stop: an offset (exclusive), end for the current log end offset, or @TIME.
     #[arg(long, allow_hyphen_values = true, value_name = "WHERE")]
-    to: Option<Place>,
+    to: Option<LogPosition>,
     /// Exit at the current log end offset: the same as --to end.
     #[arg(short, long, conflicts_with = "to")]
     exit: bool,
@@ -113,12 +114,12 @@ impl Consume {
             GroupSettings { assignors, instance_id, ..GroupSettings::new(id) }
         });
         let offset_reset =
-            if self.offset == Place::End { OffsetReset::Latest } else { OffsetReset::Earliest };
+            if self.offset == LogPosition::End { OffsetReset::Latest } else { OffsetReset::Earliest };
         Ok(ConsumerSettings { cluster, isolation, offset_reset, group, ..fresh })
     }
 
     async fn share(&self) -> Done {
-        if !matches!(self.offset, Place::Beginning | Place::End) {
+        if !matches!(self.offset, LogPosition::Beginning | LogPosition::End) {
             return Err(Failure::usage("with --group, --offset is beginning or end"));
         }
         // A group waits for topics that are not there yet; whoever types wants to know.
@@ -177,7 +178,7 @@ impl Consume {
         indexes: &[i32],
     ) -> Done<BTreeMap<TopicPartition, EndOffset>> {
         let mut stops = BTreeMap::new();
-        let place = self.to.unwrap_or(Place::End);
+        let place = self.to.unwrap_or(LogPosition::End);
         if !self.exit && self.to.is_none() {
             return Ok(stops);
         }
@@ -389,10 +390,10 @@ async fn seeks(
     admin: &Admin,
     topic: &str,
     indexes: &[i32],
-    place: Place,
+    place: LogPosition,
 ) -> Done<Vec<(TopicPartition, Seek)>> {
     let name = |partition: &i32| TopicPartition { topic: topic.into(), partition: *partition };
-    if place == Place::Beginning {
+    if place == LogPosition::Beginning {
         return Ok(indexes.iter().map(|index| (name(index), Seek::Beginning)).collect());
     }
     let offsets = place.offsets(admin, topic, indexes).await?;

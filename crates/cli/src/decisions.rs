@@ -1,6 +1,6 @@
 //! The options by which an operator decides transactions whose markers a repair or an import lacks.
 
-use crate::connect::{Done, Failure};
+use crate::failure::{Done, Failure};
 use clap::Args;
 use server::stopped::{Decision, Verdict};
 use wire::record::EndTxn;

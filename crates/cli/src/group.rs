@@ -4,7 +4,8 @@ mod create;
 pub(crate) mod reset;
 mod share;
 
-use crate::connect::{Connect, Done, Failure, block_on};
+use crate::connect::{Connect, block_on};
+use crate::failure::{Done, Failure};
 use crate::output::{Json, Output, note, say, show, table};
 use admin::health::some_of;
 use admin::lag::Position;

@@ -2,7 +2,8 @@
 
 pub(crate) mod command;
 
-use crate::connect::{Connect, Done, Failure, block_on};
+use crate::connect::{Connect, block_on};
+use crate::failure::{Done, Failure};
 use crate::output::{Output, note, say, table, time};
 use crate::sql::{export, visible};
 use clap::{Args, Subcommand};

@@ -1,5 +1,8 @@
 //! The only binary: the server's modes and the command line.
 
+mod arguments;
+mod failure;
+mod profiles;
 mod serve;
 mod throttle;
 
@@ -42,7 +45,7 @@ mod txn;
 mod user;
 
 use clap::{CommandFactory, Parser, Subcommand};
-use connect::{Done, Failure};
+use failure::{Done, Failure};
 use features as _;
 use server::Levels;
 use std::process::ExitCode;

@@ -1,6 +1,6 @@
 //! `completions` and `manual`: the help of the commands, for shells and for `man`.
 
-use crate::connect::{Done, Failure};
+use crate::failure::{Done, Failure};
 use clap::{Args, Command};
 use clap_complete::Shell;
 use std::io::Write as _;

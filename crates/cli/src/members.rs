@@ -1,6 +1,7 @@
 //! `ottla cluster add|drain|remove`: who belongs to the cluster, and what it holds.
 
-use crate::connect::{Connect, Done, Failure, block_on};
+use crate::connect::{Connect, block_on};
+use crate::failure::{Done, Failure};
 use crate::moves;
 use crate::output::{list, note, say, table};
 use admin::health::{Finding, Severity};

@@ -8,7 +8,8 @@ mod promote;
 mod selection;
 mod verify;
 
-use crate::connect::{Done, block_on};
+use crate::connect::block_on;
+use crate::failure::Done;
 use clap::Subcommand;
 
 /// `ottla mirror …`

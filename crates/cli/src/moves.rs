@@ -1,6 +1,6 @@
 //! Applies a reassignment plan, and prints its progress.
 
-use crate::connect::{Done, Failure};
+use crate::failure::{Done, Failure};
 use crate::output::note;
 use admin::reassignment::{BATCH_MAX, Layout, Options, Plan, PlanError, Progress};
 use client::Admin;

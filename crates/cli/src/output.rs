@@ -1,6 +1,6 @@
 //! What commands print: tables for people, JSON with stable keys for scripts.
 
-use crate::connect::Done;
+use crate::failure::Done;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use clap::ValueEnum;
 use comfy_table::{Table, presets};

@@ -1,7 +1,7 @@
 //! Positions in a log, as people write them.
 
 use crate::clock::now;
-use crate::connect::{Done, Failure};
+use crate::failure::{Done, Failure};
 use crate::output::note;
 use admin::offset_reset::{Position, ResetError};
 use base::Timestamp;
@@ -12,7 +12,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// A position in a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Place {
+pub(crate) enum LogPosition {
     Beginning,
     End,
     /// So many before the end.
@@ -22,7 +22,7 @@ pub(crate) enum Place {
     Time(i64),
 }
 
-impl FromStr for Place {
+impl FromStr for LogPosition {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -39,7 +39,7 @@ impl FromStr for Place {
     }
 }
 
-impl Place {
+impl LogPosition {
     /// Its offset in each of some partitions. A time after the last record is the end of the log, and nothing lies before
     /// the start.
     pub(crate) async fn offsets(
@@ -58,14 +58,14 @@ impl Place {
     }
 }
 
-impl From<Place> for Position {
-    fn from(place: Place) -> Self {
+impl From<LogPosition> for Position {
+    fn from(place: LogPosition) -> Self {
         match place {
-            Place::Beginning => Self::Earliest,
-            Place::End => Self::BeforeEnd(0),
-            Place::Last(count) => Self::BeforeEnd(count),
-            Place::At(offset) => Self::Offset(offset),
-            Place::Time(time) => Self::Time(Timestamp(time)),
+            LogPosition::Beginning => Self::Earliest,
+            LogPosition::End => Self::BeforeEnd(0),
+            LogPosition::Last(count) => Self::BeforeEnd(count),
+            LogPosition::At(offset) => Self::Offset(offset),
+            LogPosition::Time(time) => Self::Time(Timestamp(time)),
         }
     }
 }
@@ -102,17 +102,17 @@ mod tests {
     #[test]
     fn positions_are_read_as_kcat_reads_them() {
         let known = [
-            ("beginning", Place::Beginning),
-            ("end", Place::End),
-            ("-5", Place::Last(5)),
-            ("12", Place::At(12)),
-            ("@1700000000000", Place::Time(1_700_000_000_000)),
+            ("beginning", LogPosition::Beginning),
+            ("end", LogPosition::End),
+            ("-5", LogPosition::Last(5)),
+            ("12", LogPosition::At(12)),
+            ("@1700000000000", LogPosition::Time(1_700_000_000_000)),
         ];
         for (text, place) in known {
             assert_eq!(text.parse(), Ok(place));
         }
         for wrong in ["", "x", "@", "-", "@x", "@-", "@-5", "@2026-13-01", "@1797760800", "@20261220"] {
-            assert!(wrong.parse::<Place>().is_err(), "{wrong:?}");
+            assert!(wrong.parse::<LogPosition>().is_err(), "{wrong:?}");
         }
     }
 

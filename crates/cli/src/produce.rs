@@ -4,7 +4,8 @@ mod deliveries;
 mod reader;
 mod records;
 
-use crate::connect::{Connect, Done, Failure, block_on, span};
+use crate::connect::{Connect, block_on, span};
+use crate::failure::{Done, Failure};
 use crate::format::{Format, header};
 use crate::output::note;
 use crate::schema;

@@ -1,10 +1,12 @@
 //! `ottla profile …`: the settings for a cluster under a name. Each profile is a file of a Kafka client in the user's directory for
 //! configuration, so Kafka's tools can read it as well.
 
+use crate::arguments::key_value;
+use crate::client_settings::BROKERS;
 use crate::client_settings::{SYSTEM_CAS, read_file, resolve};
-use crate::connect::{Done, Failure};
+use crate::failure::{Done, Failure};
 use crate::output::{Json, Output, say, show, table};
-use crate::topic::key_value;
+use crate::profiles::{CURRENT, SUFFIX, current, directory, existing, file_of, read};
 use clap::{Args, Subcommand};
 use client::Security;
 use client::core::parse_addresses;
@@ -14,12 +16,6 @@ use std::fs::{self, DirBuilder, OpenOptions};
 use std::io::{ErrorKind, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
-
-/// The key of the brokers in the settings of a client.
-pub(crate) const BROKERS: &str = "bootstrap.servers";
-const SUFFIX: &str = ".properties";
-/// The file with the name of the current profile.
-const CURRENT: &str = "current";
 
 /// `ottla profile …`
 #[derive(Debug, Subcommand)]
@@ -72,39 +68,6 @@ pub(crate) struct Set {
     /// Also make it the current profile.
     #[arg(long = "use")]
     is_used: bool,
-}
-
-/// Where a command has the settings of its client from.
-#[derive(Clone, Debug, Args)]
-pub(crate) struct ClientConfig {
-    /// A file with Kafka client settings: security.protocol, ssl.…, sasl.…, schema.registry.url.
-    #[arg(long, env = "OTTLA_COMMAND_CONFIG", hide_env_values = true, value_name = "FILE")]
-    command_config: Option<PathBuf>,
-    /// The profile with these settings. Default: the current one (`ottla profile use`).
-    #[arg(
-        long,
-        env = "OTTLA_PROFILE",
-        hide_env_values = true,
-        value_name = "NAME",
-        conflicts_with = "command_config"
-    )]
-    profile: Option<String>,
-}
-
-impl ClientConfig {
-    /// The settings. `addresses` are those that the command names in the place of `key`. The current profile counts only if it has
-    /// them, so that its password is not sent to another cluster by mistake.
-    pub(crate) fn read(&self, key: &str, addresses: Option<&str>) -> Done<Overrides> {
-        if let Some(file) = &self.command_config {
-            return resolve(read_file(file)?);
-        }
-        if let Some(name) = &self.profile {
-            return resolve(read(name)?);
-        }
-        let set = current()?.map(|name| read(&name)).transpose()?.unwrap_or_default();
-        let is_own = |address| set.get(key).is_some_and(|own| items(own).any(|own| own == address));
-        resolve(if items(addresses.unwrap_or_default()).all(is_own) { set } else { Overrides::new() })
-    }
 }
 
 impl Profile {
@@ -194,46 +157,6 @@ fn delete(name: &str) -> Done {
     }
     fs::remove_file(file)?;
     say(&format!("deleted profile {name}"))
-}
-
-fn current() -> Done<Option<String>> {
-    let Ok(file) = directory().map(|directory| directory.join(CURRENT)) else { return Ok(None) };
-    match input::text::read(&file) {
-        Ok(name) => Ok(Some(name.trim().to_owned()).filter(|name| !name.is_empty())),
-        // Services and containers often have a home that they cannot enter.
-        Err(error) if error.kind() == ErrorKind::NotFound || !file.exists() => Ok(None),
-        Err(error) => Err(Failure::failed(format!("{}: {error}", file.display()))),
-    }
-}
-
-fn read(name: &str) -> Done<Overrides> {
-    read_file(&existing(name)?)
-}
-
-fn existing(name: &str) -> Done<PathBuf> {
-    let missing = || {
-        Failure::not_found(format!(
-            "there is no profile {name}; see `ottla profile list` and `ottla profile use`"
-        ))
-    };
-    Some(file_of(name)?).filter(|file| file.exists()).ok_or_else(missing)
-}
-
-fn file_of(name: &str) -> Done<PathBuf> {
-    if name.is_empty() || !name.chars().all(|sign| sign.is_alphanumeric() || "-_.".contains(sign)) {
-        return Err(Failure::usage(format!(
-            "the name of a profile has letters, digits, hyphens, underscores and dots, not {name:?}"
-        )));
-    }
-    Ok(directory()?.join(format!("{name}{SUFFIX}")))
-}
-
-fn directory() -> Done<PathBuf> {
-    let chosen = std::env::var_os("XDG_CONFIG_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
-    let base = chosen.or_else(|| Some(std::env::home_dir()?.join(".config")));
-    Ok(base
-        .ok_or_else(|| Failure::usage("profiles need a directory: set HOME or XDG_CONFIG_HOME"))?
-        .join("ottla/profiles"))
 }
 
 /// Replaces a file as a whole by one that only its owner can read.

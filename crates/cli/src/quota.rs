@@ -1,6 +1,7 @@
 //! `ottla quota …`
 
-use crate::connect::{Connect, Done, Failure, block_on};
+use crate::connect::{Connect, block_on};
+use crate::failure::{Done, Failure};
 use crate::output::{Json, Output, say, show, table};
 use clap::{Args, Subcommand, ValueEnum};
 use client::{ClientQuota, QuotaEntity};

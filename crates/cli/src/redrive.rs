@@ -5,7 +5,8 @@ mod progress;
 mod readers;
 mod sender;
 
-use crate::connect::{Connect, Done, Failure, block_on};
+use crate::connect::{Connect, block_on};
+use crate::failure::{Done, Failure};
 use crate::output::{note, say, table};
 use admin::queues::REDRIVE_GROUP;
 use base::EndOffset;

@@ -1,7 +1,8 @@
 //! `ottla role …`: roles are principals `Role:NAME` in ACLs. Their members are in the metadata, as settings of the role.
 
-use crate::acl::principal;
-use crate::connect::{Connect, Done, Failure, block_on};
+use crate::arguments::principal;
+use crate::connect::{Connect, block_on};
+use crate::failure::{Done, Failure};
 use crate::output::{Json, Output, say, show, table};
 use admin::permissions::{RoleMember, to_rule};
 use clap::{Args, Subcommand};

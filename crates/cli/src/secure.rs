@@ -6,7 +6,8 @@ mod steps;
 mod upgrade;
 
 use crate::clock::now;
-use crate::connect::{Done, Failure, block_on};
+use crate::connect::block_on;
+use crate::failure::{Done, Failure};
 use crate::output::say;
 use clap::{Args, Subcommand};
 use cluster::config::Overrides;

@@ -4,7 +4,8 @@ mod print;
 mod shell;
 mod worker;
 
-use crate::connect::{Connect, Done, Failure, block_on};
+use crate::connect::{Connect, block_on};
+use crate::failure::{Done, Failure};
 use crate::schema;
 use clap::Args;
 use print::Format;
@@ -41,7 +42,7 @@ pub(crate) struct Sql {
     #[arg(long, conflicts_with = "input")]
     rebuild: bool,
     /// Read a table from a file of JSON lines. May be repeated. No cluster is used then.
-    #[arg(long, value_name = "TABLE=FILE", value_parser = crate::topic::key_value)]
+    #[arg(long, value_name = "TABLE=FILE", value_parser = crate::arguments::key_value)]
     input: Vec<(String, String)>,
     /// The memory limit of a query.
     #[arg(long, default_value = "512M", value_name = "BYTES", value_parser = input::size)]

@@ -1,8 +1,9 @@
 //! `ottla storage …`: the data directory of a stopped node, and tiered storage.
 
 use crate::backup::tiers;
-use crate::connect::{Done, Failure, block_on};
+use crate::connect::block_on;
 use crate::decisions::Decisions;
+use crate::failure::{Done, Failure};
 use crate::output::{Json, Output, note, say, show};
 use clap::{Args, Subcommand};
 use indicatif::{ProgressBar, ProgressStyle};

@@ -1,6 +1,7 @@
 //! `ottla cluster unthrottle`
 
-use crate::connect::{Connect, Done, Failure, block_on};
+use crate::connect::{Connect, block_on};
+use crate::failure::{Done, Failure};
 use crate::output::say;
 use admin::throttle::Throttle;
 use clap::Args;

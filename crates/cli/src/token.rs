@@ -1,6 +1,7 @@
 //! `ottla token …`
 
-use crate::connect::{Connect, Done, block_on};
+use crate::connect::{Connect, block_on};
+use crate::failure::Done;
 use crate::output::{Json, Output, note, say, show, table, time};
 use clap::{Args, Subcommand};
 use client::DelegationToken;

@@ -6,8 +6,10 @@ mod restore;
 mod tiers;
 
 use self::extents::{available_extents, extents};
+use crate::arguments::key_value;
 use crate::config::warn_of_ineffective;
-use crate::connect::{Connect, Done, Failure, block_on};
+use crate::connect::{Connect, block_on};
+use crate::failure::{Done, Failure};
 use crate::moves;
 use crate::output::{Json, Output, list, note, say, show, table};
 use admin::reassignment::{Layout, Plan};
@@ -377,10 +379,4 @@ impl Delete {
         }
         Ok(())
     }
-}
-
-/// `key=value` of the command line.
-pub(crate) fn key_value(text: &str) -> Result<(String, String), String> {
-    let (key, value) = text.split_once('=').ok_or_else(|| format!("{text:?} is not KEY=VALUE"))?;
-    if key.is_empty() { Err(format!("{text:?} has no key")) } else { Ok((key.to_owned(), value.to_owned())) }
 }

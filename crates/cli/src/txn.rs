@@ -2,7 +2,8 @@
 
 mod producers;
 
-use crate::connect::{Connect, Done, Failure, block_on};
+use crate::connect::{Connect, block_on};
+use crate::failure::{Done, Failure};
 use crate::output::{Json, Output, note, say, show, table};
 use admin::transactions::Plan;
 use clap::{Args, Subcommand};

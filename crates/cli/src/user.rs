@@ -1,6 +1,7 @@
 //! `ottla user …`
 
-use crate::connect::{Connect, Done, Failure, block_on};
+use crate::connect::{Connect, block_on};
+use crate::failure::{Done, Failure};
 use crate::output::{Json, Output, note, say, show, table};
 use clap::{Args, Subcommand};
 use client::{ScramMechanism, ScramUser, Secret};

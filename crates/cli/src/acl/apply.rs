@@ -1,7 +1,8 @@
 //! `ottla acl apply`: makes the ACLs of a cluster those of a file.
 
 use super::to_rule;
-use crate::connect::{Connect, Done, Failure};
+use crate::connect::Connect;
+use crate::failure::{Done, Failure};
 use crate::output::{note, say};
 use clap::Args;
 use client::{Acl, AclFilter, Admin, PatternType};

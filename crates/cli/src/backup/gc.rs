@@ -2,7 +2,8 @@
 
 use super::tiers::store_among;
 use super::timestamp;
-use crate::connect::{Done, Failure, block_on};
+use crate::connect::block_on;
+use crate::failure::{Done, Failure};
 use crate::output::{Json, Output, show, table};
 use backup::{OrphanRun, OrphanStatus, Orphans, Tiers};
 use clap::Args;

@@ -7,8 +7,9 @@ pub(crate) mod tiers;
 pub(crate) use gc::Gc;
 
 use crate::clock::now;
-use crate::connect::{Connect, Done, Failure, block_on};
+use crate::connect::{Connect, block_on};
 use crate::decisions::Decisions;
+use crate::failure::{Done, Failure};
 use crate::output::{Json, Output, note, show, table, time};
 use backup::{
     BackupError, DeletedSegments, Manifest, Part, Progress, Report, Selection, Source, TopicReport,

@@ -1,6 +1,6 @@
 //! The directory or the URL that a backup command is given.
 
-use crate::connect::{Done, Failure};
+use crate::failure::{Done, Failure};
 use backup::{BackupError, Place};
 use clap::Args;
 use std::path::{Path, PathBuf};

@@ -2,7 +2,7 @@
 
 use super::place::{bad_url, open, scheme};
 use super::{Meter, timestamp};
-use crate::connect::{Done, Failure};
+use crate::failure::{Done, Failure};
 use crate::output::{Json, Output, show, table, time};
 use backup::{DeletedSegments, Selection, Source, TieredPartition, Tiers};
 use indicatif::HumanBytes;

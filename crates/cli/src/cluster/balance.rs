@@ -1,6 +1,7 @@
 //! `ottla cluster balance`: moves leaders to brokers with less traffic.
 
-use crate::connect::{Connect, Done, Failure};
+use crate::connect::Connect;
+use crate::failure::{Done, Failure};
 use crate::output::{Json, Output, show, table};
 use clap::Args;
 use cluster::traffic::{LeaderMove, Options, Plan};

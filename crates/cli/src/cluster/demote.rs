@@ -1,6 +1,7 @@
 //! `ottla cluster demote|reinstate`: moves the leaderships of a broker, and no data.
 
-use crate::connect::{Connect, Done, Failure};
+use crate::connect::Connect;
+use crate::failure::{Done, Failure};
 use crate::output::say;
 use admin::demotion::{Leaderships, leaderships, set_demoted};
 use admin::health::some_of;

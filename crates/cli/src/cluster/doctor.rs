@@ -1,7 +1,8 @@
 //! `ottla doctor`: everything that is wrong with a cluster, each with a remedy.
 
 use super::upgrade::Levels;
-use crate::connect::{Connect, Done, Failure, block_on};
+use crate::connect::{Connect, block_on};
+use crate::failure::{Done, Failure};
 use crate::output::{Json, Output, note, show};
 use crate::sql::visible;
 use admin::health::{self, Finding, Report, Severity, some_of};

@@ -1,6 +1,7 @@
 //! `ottla cluster logs`: the latest log lines of all brokers, merged by time.
 
-use crate::connect::{Connect, Done, Failure};
+use crate::connect::Connect;
+use crate::failure::{Done, Failure};
 use crate::output::{Json, Output, note, show};
 use clap::Args;
 use client::ErrorCode;

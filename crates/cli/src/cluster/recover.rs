@@ -1,6 +1,6 @@
 //! `ottla cluster recover`
 
-use crate::connect::{Done, Failure};
+use crate::failure::{Done, Failure};
 use crate::output::say;
 use crate::storage::examine;
 use base::Uuid;

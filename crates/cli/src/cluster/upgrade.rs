@@ -2,7 +2,8 @@
 //!
 //! The controller checks a level against its own release only. This command therefore asks every broker first.
 
-use crate::connect::{Connect, Done, Failure};
+use crate::connect::Connect;
+use crate::failure::{Done, Failure};
 use crate::output::{Json, Output, list, show, table};
 use clap::Args;
 use client::{Admin, ClusterDescription, Features, QuorumDescription};

@@ -1,7 +1,7 @@
 //! `ottla consume --share`: printing as a member of a share group.
 
 use super::{Consume, Decoder, POLL_MAX};
-use crate::connect::{Done, Failure};
+use crate::failure::{Done, Failure};
 use crate::output::note;
 use client::{Acknowledgement, Admin, ConfigResource, ConfigSource, ShareConsumer};
 use cluster::config::SHARE_RESET_KEY;

@@ -1,6 +1,6 @@
 //! Ends a read that has to reach the end of its partitions if a broker keeps returning a storage error.
 
-use crate::connect::{Done, Failure};
+use crate::failure::{Done, Failure};
 use client::{ConsumeError, Consumer, ConsumerEvent, ErrorCode, Polled, TopicPartition};
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -1,8 +1,9 @@
 //! `ottla group create`: gives a new group its offsets, so that it gets all records that are written from then on.
 
-use crate::connect::{Connect, Done, Failure};
+use crate::connect::Connect;
+use crate::failure::{Done, Failure};
 use crate::output::{note, say};
-use crate::place::Place;
+use crate::place::LogPosition;
 use base::EndOffset;
 use clap::Args;
 use client::{Admin, GroupOffset};
@@ -20,7 +21,7 @@ pub(crate) struct Create {
     share: bool,
     /// Where it starts: beginning, end, -N for the last N of each partition, or @TIME.
     #[arg(short, long, allow_hyphen_values = true, value_name = "WHERE", default_value = "end")]
-    offset: Place,
+    offset: LogPosition,
     /// Do not fail if the group exists. It keeps its offsets.
     #[arg(long)]
     if_not_exists: bool,
@@ -31,7 +32,7 @@ pub(crate) struct Create {
 impl Create {
     pub(super) async fn run(self) -> Done {
         let (admin, name) = (self.connect.admin()?, &self.name);
-        if matches!(self.offset, Place::At(_)) {
+        if matches!(self.offset, LogPosition::At(_)) {
             return Err(Failure::usage(
                 "--offset is beginning, end, -N or @TIME. `ottla group reset` sets exact offsets",
             ));

@@ -1,9 +1,10 @@
 //! `ottla group reset`: computes new offsets, shows them, saves the old ones, and sets the new ones.
 
 use crate::clock::now;
-use crate::connect::{Connect, Done, Failure};
+use crate::connect::Connect;
+use crate::failure::{Done, Failure};
 use crate::output::{Json, Output, note, show, table};
-use crate::place::Place;
+use crate::place::LogPosition;
 use admin::offset_reset::{self, Change, Members, Partition, Plan, Position, ResetError, Scope};
 use clap::{ArgGroup, Args};
 use formats::files::RecordFile;
@@ -25,7 +26,7 @@ pub(crate) struct Reset {
     /// The new offset: beginning, end, an offset, -N for the last N of each partition, or @TIME: milliseconds since
     /// 1970, 2026-12-20T10:00+01:00 (UTC without a zone), or @-90m for 90 minutes ago.
     #[arg(long, allow_hyphen_values = true, value_name = "WHERE")]
-    to: Option<Place>,
+    to: Option<LogPosition>,
     /// Set the committed offsets again, for instance so that they do not expire.
     #[arg(long)]
     to_committed: bool,

@@ -1,7 +1,7 @@
 //! `ottla group describe` for a share group.
 
 use super::{extents, group_json, note_problem, number, with_heading};
-use crate::connect::Done;
+use crate::failure::Done;
 use crate::output::{Json, Output, show, table};
 use admin::lag::Position;
 use admin::queues::{share_partitions, waits_for};

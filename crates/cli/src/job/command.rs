@@ -1,6 +1,7 @@
 //! The commands that a job's worker carries out.
 
-use crate::connect::{Connect, Done, Failure};
+use crate::connect::Connect;
+use crate::failure::{Done, Failure};
 use crate::output::{note, say};
 use crate::sql::visible;
 use jobs::{Action, AlterSqlJobRequest, Command, Job, Operation, State};

@@ -3,7 +3,7 @@
 use super::connection::{self, admin};
 use super::flags::{Flags, unsupported};
 use super::report::joined;
-use crate::connect::{Done, Failure};
+use crate::failure::{Done, Failure};
 use crate::output::say;
 use client::{Acl, AclFilter, Admin, Operation, PatternType, Permission, ResourceType};
 use std::collections::BTreeSet;

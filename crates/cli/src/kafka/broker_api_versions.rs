@@ -3,7 +3,7 @@
 use super::connection::Connection;
 use super::flags::Flags;
 use super::report::{joined, outcome};
-use crate::connect::{Done, Failure};
+use crate::failure::{Done, Failure};
 use crate::output::{note, say};
 use client::core::Target;
 use client::{Admin, BrokerDescription, ClusterSettings, ErrorCode};

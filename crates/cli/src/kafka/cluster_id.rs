@@ -2,7 +2,7 @@
 
 use super::connection::Connection;
 use super::flags::Flags;
-use crate::connect::Done;
+use crate::failure::Done;
 use crate::output::say;
 
 pub(super) const FLAGS: &[&str] = &["bootstrap-server|b|bootstrap-controller|C= command-config|config|c="];

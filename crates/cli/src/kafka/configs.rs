@@ -3,7 +3,7 @@
 use super::connection::{self, admin, read_file};
 use super::flags::{Flags, parse, unsupported};
 use super::report::joined;
-use crate::connect::{Done, Failure};
+use crate::failure::{Done, Failure};
 use crate::output::say;
 use auth::sasl::scram::{ITERATIONS_MAX, ITERATIONS_MIN};
 use client::{

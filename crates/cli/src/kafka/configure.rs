@@ -2,7 +2,7 @@
 
 use super::connection::read_file;
 use super::flags::Flags;
-use crate::connect::{Done, Failure};
+use crate::failure::{Done, Failure};
 use crate::output::{note, say};
 use server::settings::{Rendered, has_kafka_variables, render, to_java_properties};
 

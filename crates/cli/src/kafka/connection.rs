@@ -5,9 +5,9 @@
 
 use super::flags::{Flags, missing, parse};
 use super::report::joined;
+use crate::client_settings::BROKERS;
 use crate::client_settings::{resolve, warn, warn_of_security, warn_of_unused};
-use crate::connect::{Done, Failure, is_unanswered};
-use crate::profile::BROKERS;
+use crate::failure::{Done, Failure, is_unanswered};
 use base::Span;
 use client::core::{Target, parse_addresses};
 use client::{Admin, CallError, ClusterSettings, Security};

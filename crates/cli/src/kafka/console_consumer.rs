@@ -3,8 +3,8 @@
 use super::connection::{Connection, Properties};
 use super::flags::{Flags, parse, unsupported};
 use super::topics::matching;
-use crate::connect::{Done, Failure};
 use crate::consume::{Out, leave, print_records};
+use crate::failure::{Done, Failure};
 use crate::output::note;
 use crate::produce::Signals;
 use base::EndOffset;

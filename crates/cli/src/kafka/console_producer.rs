@@ -2,7 +2,7 @@
 
 use super::connection::{Connection, Properties};
 use super::flags::{Flags, unsupported};
-use crate::connect::{Done, Failure};
+use crate::failure::{Done, Failure};
 use crate::produce::{LineSyntax, Produce, codec};
 use bytes::{Buf as _, Bytes};
 use client::{Acks, Header, ProducerRecord, ProducerSettings};

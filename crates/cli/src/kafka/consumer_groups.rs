@@ -3,11 +3,11 @@
 use super::connection::{self, Connection};
 use super::flags::{Flags, missing, parse, unsupported};
 use super::report::{joined, outcome, table};
-use crate::connect::{Done, Failure};
+use crate::failure::{Done, Failure};
 use crate::group::reset::{self, Selection};
 use crate::group::{self, number};
 use crate::output::{note, say};
-use crate::place::Place;
+use crate::place::LogPosition;
 use admin::offset_reset::{Members, Plan, Position, ResetError, Scope, require_no_members};
 use client::{Admin, GroupDescription, GroupListing, GroupMember};
 use cluster::config::items;
@@ -205,7 +205,7 @@ fn request(flags: &mut Flags, group: &str) -> Done<(Scope, Position)> {
         "to-latest" => Position::BeforeEnd(0),
         "to-offset" => Position::Offset(parse("--to-offset", &value)?),
         "shift-by" => Position::Shift(parse("--shift-by", &value)?),
-        "to-datetime" => parse::<Place>("--to-datetime", &format!("@{value}"))?.into(),
+        "to-datetime" => parse::<LogPosition>("--to-datetime", &format!("@{value}"))?.into(),
         "by-duration" => ago(&value).ok_or_else(|| Failure::usage("--by-duration needs PnDTnHnMnS"))?.into(),
         _ => Position::Shift(0),
     };
@@ -222,7 +222,7 @@ fn request(flags: &mut Flags, group: &str) -> Done<(Scope, Position)> {
 }
 
 /// Before the `T` of ISO 8601, an `M` would be months, which Kafka does not accept either.
-fn ago(duration: &str) -> Option<Place> {
+fn ago(duration: &str) -> Option<LogPosition> {
     let duration = duration.to_ascii_lowercase();
     let parts = duration.strip_prefix('p')?;
     let (days, time) = parts.split_once('t').unwrap_or((parts, ""));

@@ -2,7 +2,7 @@
 
 use super::connection::Connection;
 use super::flags::{Flags, parse};
-use crate::connect::Done;
+use crate::failure::Done;
 use std::time::Duration;
 
 pub(super) const FLAGS: &[&str] =

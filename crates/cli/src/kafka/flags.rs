@@ -3,7 +3,7 @@
 //! A tool takes each flag that it uses, and calls [`Flags::finish`] before it acts. That refuses the rest, so no flag can be
 //! accepted and then forgotten.
 
-use crate::connect::{Done, Failure};
+use crate::failure::{Done, Failure};
 use crate::output::note;
 use cluster::config::Overrides;
 use std::collections::VecDeque;
@@ -79,7 +79,7 @@ impl Flags {
     /// The `KEY=VALUE` of each use. An error does not show the text, which may be a password.
     pub(super) fn pairs(&mut self, name: &str) -> Done<Overrides> {
         let pair = |text: &String| {
-            crate::topic::key_value(text).map_err(|_| Failure::usage(format!("--{name} needs KEY=VALUE")))
+            crate::arguments::key_value(text).map_err(|_| Failure::usage(format!("--{name} needs KEY=VALUE")))
         };
         self.all(name).iter().map(pair).collect()
     }

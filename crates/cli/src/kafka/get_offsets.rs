@@ -3,7 +3,7 @@
 use super::connection::admin;
 use super::flags::{Flags, parse, unsupported};
 use super::topics::matching;
-use crate::connect::{Done, Failure};
+use crate::failure::{Done, Failure};
 use crate::output::say;
 use base::Timestamp;
 use client::OffsetSpec;

@@ -3,7 +3,7 @@
 use super::connection::Connection;
 use super::flags::Flags;
 use super::report::{joined, table};
-use crate::connect::{Done, Failure};
+use crate::failure::{Done, Failure};
 use crate::output::say;
 use wire::describe_quorum::{Node, PartitionData, ReplicaState};
 

@@ -22,7 +22,8 @@ mod server_start;
 mod storage;
 mod topics;
 
-use crate::connect::{Done, Failure, block_on};
+use crate::connect::block_on;
+use crate::failure::{Done, Failure};
 use crate::output::{note, say};
 use flags::Flags;
 use std::ffi::OsString;

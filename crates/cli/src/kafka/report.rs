@@ -1,6 +1,6 @@
 //! The output that the tools share.
 
-use crate::connect::{Done, Failure};
+use crate::failure::{Done, Failure};
 
 pub(super) fn joined(items: impl IntoIterator<Item = String>, separator: &str) -> String {
     Vec::from_iter(items).join(separator)

@@ -2,7 +2,7 @@
 
 use super::connection::read_file;
 use super::flags::{Flags, parse};
-use crate::connect::{Done, Failure};
+use crate::failure::{Done, Failure};
 use crate::output::{note, say};
 use crate::serve;
 use cluster::config::{Overrides, broker_key};

@@ -3,7 +3,7 @@
 use super::connection::read_file;
 use super::flags::Flags;
 use super::report::joined;
-use crate::connect::{Done, Failure};
+use crate::failure::{Done, Failure};
 use crate::output::{note, say};
 use base::Uuid;
 use cluster::config::{CLUSTER_ID_KEY, INITIAL_USERS_KEY, Overrides, data_dirs, items, review};

@@ -3,7 +3,7 @@
 use super::connection::{self, RETRY_BACKOFF, admin};
 use super::flags::{Flags, missing, parse};
 use super::report::joined;
-use crate::connect::{Done, Failure};
+use crate::failure::{Done, Failure};
 use crate::output::{list, say};
 use client::core::Target;
 use client::{

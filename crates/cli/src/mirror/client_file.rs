@@ -1,7 +1,7 @@
 //! The settings of a client for another cluster, as a link stores them: without references to files of this machine.
 
 use crate::client_settings;
-use crate::connect::{Done, Failure};
+use crate::failure::{Done, Failure};
 use client::Security;
 use cluster::config::Overrides;
 use std::path::Path;

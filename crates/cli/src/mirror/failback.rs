@@ -1,6 +1,7 @@
 //! `ottla mirror failback`: a topic that clients have written to is copied from the other cluster again.
 
-use crate::connect::{Connect, Done};
+use crate::connect::Connect;
+use crate::failure::Done;
 use crate::output::{note, say, table};
 use clap::Args;
 use mirror::admin::{self, Compared, Found, Step};

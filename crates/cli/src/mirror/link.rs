@@ -3,7 +3,8 @@
 use super::client_file;
 use super::list::known;
 use crate::clock::now;
-use crate::connect::{Connect, Done, Failure};
+use crate::connect::Connect;
+use crate::failure::{Done, Failure};
 use crate::output::{Json, Output, say, show, table};
 use clap::{Args, Subcommand};
 use client::{Admin, AlterOp, ConfigEntry, ConfigResource, ConfigSource, Security};

@@ -1,6 +1,7 @@
 //! `ottla mirror list`
 
-use crate::connect::{Connect, Done};
+use crate::connect::Connect;
+use crate::failure::Done;
 use crate::output::{Json, Output, note, show, table};
 use clap::Args;
 use cluster::config::MIRROR_NOT_A_COPY;

@@ -2,7 +2,8 @@
 
 use super::list::partition_table;
 use super::selection::Selection;
-use crate::connect::{Connect, Done};
+use crate::connect::Connect;
+use crate::failure::Done;
 use crate::output::{note, say};
 use admin::promotion::{Mode, Plan, SourceProducers};
 use clap::Args;

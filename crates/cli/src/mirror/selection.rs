@@ -1,6 +1,6 @@
 //! The topics that `promote`, `failover` and `verify` work on, and those that they leave out.
 
-use crate::connect::{Done, Failure};
+use crate::failure::{Done, Failure};
 use crate::output::note;
 use clap::Args;
 use client::Admin;

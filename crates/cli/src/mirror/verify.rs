@@ -3,7 +3,8 @@
 use super::link::{Source, own_settings};
 use super::list::known;
 use super::selection::Selection;
-use crate::connect::{Connect, Done, Failure};
+use crate::connect::Connect;
+use crate::failure::{Done, Failure};
 use crate::output::{note, say, table};
 use clap::Args;
 use client::core::ClusterSettings;

@@ -1,7 +1,7 @@
 //! Requests that are encoded once and patched from then on.
 
 use super::socket::CLIENT_ID;
-use crate::connect::{Done, Failure};
+use crate::failure::{Done, Failure};
 use base::{Rng, Timestamp, Uuid};
 use client::{Acks, Codec};
 use wire::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};

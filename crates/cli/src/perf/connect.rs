@@ -2,7 +2,8 @@
 
 use super::progress::{Run, now};
 use super::report::Tally;
-use crate::connect::{Connect, Done, Failure, block_on};
+use crate::connect::{Connect, block_on};
+use crate::failure::{Done, Failure};
 use crate::output::{Json, Output, show, table};
 use clap::Args;
 use client::ClusterSettings;

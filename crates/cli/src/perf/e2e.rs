@@ -8,7 +8,7 @@ use super::produce::Load;
 use super::progress::{Run, now};
 use super::report::{Report, Tally};
 use super::socket::Socket;
-use crate::connect::{Done, Failure};
+use crate::failure::{Done, Failure};
 use crate::produce::AcksArg;
 use bytes::Bytes;
 use clap::Args;

@@ -4,7 +4,7 @@ use super::batches::Frame;
 use super::progress::{Run, now, sleep_exactly};
 use super::report::Tally;
 use super::socket::{decode, read_frame};
-use crate::connect::{Done, Failure};
+use crate::failure::{Done, Failure};
 use client::ErrorCode;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use std::collections::VecDeque;

@@ -17,7 +17,7 @@ mod progress;
 mod report;
 mod socket;
 
-use crate::connect::Done;
+use crate::failure::Done;
 use clap::Subcommand;
 
 /// `ottla perf …`

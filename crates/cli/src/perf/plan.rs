@@ -1,6 +1,7 @@
 //! What is measured against: the topic with its partitions and their leaders.
 
-use crate::connect::{Connect, Done, Failure, block_on};
+use crate::connect::{Connect, block_on};
+use crate::failure::{Done, Failure};
 use base::Uuid;
 use client::core::Address;
 use client::{ErrorCode, NewTopic, OffsetSpec, Security};

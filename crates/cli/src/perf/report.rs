@@ -1,6 +1,6 @@
 //! What a run measured, and how it is told.
 
-use crate::connect::{Done, Failure};
+use crate::failure::{Done, Failure};
 use crate::output::{Json, Output, show, table};
 use hdrhistogram::Histogram;
 use std::time::Duration;

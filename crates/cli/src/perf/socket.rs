@@ -1,7 +1,8 @@
 //! A blocking connection that knows which versions its broker speaks.
 
 use super::plan::Leader;
-use crate::connect::{Done, Failure, block_on};
+use crate::connect::block_on;
+use crate::failure::{Done, Failure};
 use bytes::Bytes;
 use client::core::Address;
 use std::collections::BTreeMap;

@@ -1,7 +1,7 @@
 //! Follows the outcomes of records that were sent: reports them in order, and counts them.
 
 use super::AcksArg;
-use crate::connect::{Done, Failure};
+use crate::failure::{Done, Failure};
 use crate::format::{Format, Shown};
 use client::{Deliver, Delivered, Producer, ProducerRecord};
 use std::collections::VecDeque;

@@ -3,7 +3,7 @@
 
 use super::Produce;
 use super::records::{KeepArg, Records};
-use crate::connect::{Done, Failure};
+use crate::failure::{Done, Failure};
 use crate::output::note;
 use client::ProducerRecord;
 use formats::files::{FileFormat, RecordFile};

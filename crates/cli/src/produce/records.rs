@@ -1,7 +1,7 @@
 //! Makes records of lines and of the entries of CSV and JSON files, as the flags say.
 
 use super::Produce;
-use crate::connect::{Done, Failure};
+use crate::failure::{Done, Failure};
 use crate::format::{Format, unescaped};
 use crate::schema::{Encoder, Schemas};
 use bytes::Bytes;

@@ -1,7 +1,8 @@
 //! The records behind the dead letters of a share group that have no copy of them.
 
 use super::{POLL_MAX, READ_TIMEOUT, header, is_own};
-use crate::connect::{Connect, Done, Failure};
+use crate::connect::Connect;
+use crate::failure::{Done, Failure};
 use base::EndOffset;
 use client::{ConsumerEvent, ConsumerRecord, Seek, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};

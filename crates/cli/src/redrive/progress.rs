@@ -1,7 +1,7 @@
 //! Which dead letters are still to be sent. A group's offsets store that; their metadata lists earlier letters that have failed.
 
-use crate::connect::Done;
-use crate::place::Place;
+use crate::failure::Done;
+use crate::place::LogPosition;
 use base::EndOffset;
 use client::{Admin, ConsumerRecord, GroupOffset};
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,8 +29,8 @@ impl Progress {
         let described = admin.describe_topics(&[topic]).await?;
         let indexes: Vec<i32> =
             described.iter().flat_map(|topic| &topic.partitions).map(|p| p.index).collect();
-        let starts = Place::Beginning.offsets(admin, topic, &indexes).await?;
-        let ends = Place::End.offsets(admin, topic, &indexes).await?;
+        let starts = LogPosition::Beginning.offsets(admin, topic, &indexes).await?;
+        let ends = LogPosition::End.offsets(admin, topic, &indexes).await?;
         let unsent = |((index, start), end): ((&i32, &i64), &i64)| {
             (*index, Unsent { failed: BTreeSet::new(), new: *start..*end })
         };

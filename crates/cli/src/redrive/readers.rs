@@ -1,6 +1,6 @@
 //! A share group's records return by being appended to their topic, so its other readers would get them twice.
 
-use crate::connect::{Done, Failure};
+use crate::failure::{Done, Failure};
 use client::{Admin, SHARE_PROTOCOL};
 
 /// Fails if another group that the caller may see has a position in the topic. Each job has a group too.

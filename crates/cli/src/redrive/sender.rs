@@ -2,7 +2,7 @@
 
 use super::progress::{FAILED_MAX, Progress, REMEDY};
 use super::{header, is_own};
-use crate::connect::{Done, Failure};
+use crate::failure::{Done, Failure};
 use crate::output::note;
 use base::Timestamp;
 use client::{Admin, ConfigResource, ConsumerRecord, ErrorCode, ProduceError, Producer, ProducerRecord};

@@ -1,7 +1,7 @@
 //! Records with a schema: their payloads begin with the id of the schema, or a header has its hash.
 
 use super::registry::{Registry, escaped};
-use crate::connect::{Done, Failure};
+use crate::failure::{Done, Failure};
 use bytes::Bytes;
 use formats::schema_id::{Guid, SchemaRef, split, with_id};
 use schema_registry::parsed::Parsed;

@@ -1,7 +1,8 @@
 //! `ottla schema infer`: a schema that fits the JSON records of a topic.
 
 use super::Format;
-use crate::connect::{Connect, Done, Failure, block_on};
+use crate::connect::{Connect, block_on};
+use crate::failure::{Done, Failure};
 use crate::output::{note, say};
 use base::EndOffset;
 use clap::Args;
@@ -53,7 +54,7 @@ impl Infer {
         let indexes: Vec<i32> =
             described.iter().flat_map(|topic| &topic.partitions).map(|p| p.index).collect();
         let share = i64::try_from(self.count / indexes.len().max(1)).unwrap_or(i64::MAX).max(1);
-        let ends = crate::place::Place::End.offsets(&admin, &self.topic, &indexes).await?;
+        let ends = crate::place::LogPosition::End.offsets(&admin, &self.topic, &indexes).await?;
         let ends: Vec<_> = ends.iter().filter(|(_, end)| **end > 0).collect();
         let partition = |index: i32| TopicPartition { topic: self.topic.as_str().into(), partition: index };
         let starts: Vec<_> = ends

@@ -8,9 +8,10 @@ mod registry;
 pub(crate) use coder::{Encoder, Schemas};
 pub(crate) use registry::At;
 
-use crate::connect::{Connect, Done, Failure};
+use crate::connect::Connect;
+use crate::failure::{Done, Failure};
 use crate::output::{Output, say, table};
-use crate::profile::ClientConfig;
+use crate::profiles::ClientConfig;
 use clap::{Args, Subcommand, ValueEnum};
 use registry::{Registry, escaped};
 use schema_registry::json_text::JsonText;

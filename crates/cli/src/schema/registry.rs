@@ -1,7 +1,7 @@
 //! The HTTP client of the schema registry.
 
 use crate::client_settings::warn;
-use crate::connect::{Done, Failure};
+use crate::failure::{Done, Failure};
 use clap::Args;
 use client::{Security, SecurityError};
 use cluster::config::Overrides;

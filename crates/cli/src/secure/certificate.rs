@@ -2,7 +2,7 @@
 
 use super::{NODE, write};
 use crate::clock::now;
-use crate::connect::{Done, Failure};
+use crate::failure::{Done, Failure};
 use crate::output::say;
 use clap::Args;
 use std::path::{Path, PathBuf};

@@ -1,6 +1,7 @@
 //! `ottla secure check`: does what a client does, step by step, and changes nothing.
 
-use crate::connect::{Connect, Done, Failure};
+use crate::connect::Connect;
+use crate::failure::{Done, Failure};
 use crate::output::{note, say};
 use clap::Args;
 use client::Security;

@@ -2,7 +2,8 @@
 //! far the nodes are, and prints the next step. It changes nothing.
 
 use super::steps::{Connected, KEYS, Node, SECRET, Stage, connections, unencrypted};
-use crate::connect::{Connect, Done, Failure, block_on};
+use crate::connect::{Connect, block_on};
+use crate::failure::{Done, Failure};
 use crate::output::{list, say, table};
 use clap::Args;
 use client::{Admin, ConfigResource};

@@ -1,6 +1,6 @@
 //! Prints results as they arrive: as a table, as JSON lines or as CSV.
 
-use crate::connect::Done;
+use crate::failure::Done;
 use crate::output::note;
 use clap::ValueEnum;
 use formats::files::csv_cell;

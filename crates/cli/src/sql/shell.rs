@@ -1,7 +1,7 @@
 //! The interactive shell: reads lines up to a semicolon, and runs them.
 
 use super::worker::Session;
-use crate::connect::{Done, Failure};
+use crate::failure::{Done, Failure};
 use crate::output::note;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::os::fd::OwnedFd;

@@ -3,7 +3,8 @@
 use super::Sql;
 use super::print::{Printer, visible};
 use super::shell::statement_count;
-use crate::connect::{Connect, Done, Failure};
+use crate::connect::Connect;
+use crate::failure::{Done, Failure};
 use crate::output::{note, say};
 use crate::schema::Schemas;
 use formats::json_text::JsonText;

@@ -1,6 +1,7 @@
 //! `ottla topic move`
 
-use crate::connect::{Connect, Done};
+use crate::connect::Connect;
+use crate::failure::Done;
 use crate::moves;
 use crate::output::say;
 use admin::reassignment::{Layout, Plan, cancel_topic};

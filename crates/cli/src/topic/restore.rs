@@ -1,6 +1,7 @@
 //! `ottla topic restore`
 
-use crate::connect::{Connect, Done, Failure};
+use crate::connect::Connect;
+use crate::failure::{Done, Failure};
 use crate::output::{Json, Output, list, note, say, show, table, time};
 use admin::undelete::{Deleted, Plan, Survey};
 use base::Span;

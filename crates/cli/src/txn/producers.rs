@@ -1,6 +1,7 @@
 //! `ottla txn producers`
 
-use crate::connect::{Connect, Done};
+use crate::connect::Connect;
+use crate::failure::Done;
 use crate::output::{Json, Output, show, table};
 use clap::Args;
 use client::ActiveProducer;

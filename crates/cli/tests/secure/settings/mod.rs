@@ -31,7 +31,7 @@ const fn case(keys: &'static str, value: &'static str, probe: fn(&Trial<'_>) -> 
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Place {
+enum SettingSource {
     Nowhere,
     File,
     RunTime,
@@ -47,7 +47,7 @@ struct Machine {
 struct Trial<'a> {
     machine: &'a Machine,
     setting: String,
-    place: Place,
+    place: SettingSource,
 }
 
 impl Machine {
@@ -59,17 +59,19 @@ impl Machine {
     fn check(&self, cases: &[Case]) {
         let mut wrong = Vec::new();
         for Case { keys, value, probe } in cases {
-            let all = keys
-                .split(' ')
-                .flat_map(|key| [Place::Nowhere, Place::File, Place::RunTime].map(|place| (key, place)));
+            let all = keys.split(' ').flat_map(|key| {
+                [SettingSource::Nowhere, SettingSource::File, SettingSource::RunTime]
+                    .map(|place| (key, place))
+            });
             for (key, place) in all {
-                if place == Place::RunTime && broker_key(key).is_none_or(|key| key.update == Update::ReadOnly)
+                if place == SettingSource::RunTime
+                    && broker_key(key).is_none_or(|key| key.update == Update::ReadOnly)
                 {
                     continue;
                 }
                 let _absent = std::fs::remove_dir_all(self.path("data"));
                 let seen = probe(&Trial { machine: self, setting: format!("{key}={value}"), place });
-                if seen == (place == Place::Nowhere) {
+                if seen == (place == SettingSource::Nowhere) {
                     wrong.push(format!(
                         "{key} in {place:?}: effect seen: {seen}; log: {}",
                         self.read("node.log")
@@ -129,15 +131,16 @@ impl Trial<'_> {
 
     /// The same with settings that have to change together with the one under test.
     fn node_with(&self, file: &str, together: &str, shows: impl Fn(&Self) -> bool) -> bool {
-        let changed = format!("{together} {}", if self.place == Place::Nowhere { "" } else { &self.setting });
-        let fixed = if self.place == Place::RunTime { "" } else { &changed };
+        let changed =
+            format!("{together} {}", if self.place == SettingSource::Nowhere { "" } else { &self.setting });
+        let fixed = if self.place == SettingSource::RunTime { "" } else { &changed };
         let base =
             format!("log.dir=data/node listeners=PLAINTEXT://HOST:{PORT} offsets.topic.num.partitions=1");
         let mut node = self.machine.spawn("node", &format!("{base} {file} {fixed}"));
         if node.lines().next().is_none() {
             return false;
         }
-        if self.place == Place::RunTime {
+        if self.place == SettingSource::RunTime {
             let changed = changed.replace("ssl.", "listener.name.ssl.ssl.");
             assert!(self.ottla(&format!("config set --broker 1 {changed}")).is_some(), "{changed}");
             return self.soon(|| shows(self));
@@ -152,7 +155,7 @@ impl Trial<'_> {
     /// Waits for an effect: long where it is expected, so that a slow machine cannot fail a test.
     fn soon(&self, mut is_seen: impl FnMut() -> bool) -> bool {
         let deadline =
-            Instant::now() + Duration::from_secs(if self.place == Place::Nowhere { 1 } else { 20 });
+            Instant::now() + Duration::from_secs(if self.place == SettingSource::Nowhere { 1 } else { 20 });
         while !is_seen() {
             if Instant::now() > deadline {
                 return false;

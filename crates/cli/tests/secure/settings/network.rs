@@ -52,7 +52,7 @@ fn connect(trial: &Trial<'_>, port: u16) -> TcpStream {
 /// For a request that the setting is to hold back.
 fn connect_impatiently(trial: &Trial<'_>) -> TcpStream {
     let socket = connect(trial, PORT);
-    if trial.place != super::Place::Nowhere {
+    if trial.place != super::SettingSource::Nowhere {
         socket.set_read_timeout(Some(Duration::from_millis(500))).unwrap();
     }
     socket

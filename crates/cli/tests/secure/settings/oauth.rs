@@ -1,6 +1,6 @@
 //! The validation of OAuth tokens, and the refresh of their keys.
 
-use super::{AUTHORIZER, Case, Machine, Place, Trial, case};
+use super::{AUTHORIZER, Case, Machine, SettingSource, Trial, case};
 use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair as _};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -42,7 +42,7 @@ fn each_setting_takes_effect() {
 fn a_live_view_ends_when_its_token_expires() {
     let machine = Machine::new(4);
     publish(&machine, "keys", 1);
-    let trial = Trial { machine: &machine, setting: String::new(), place: Place::Nowhere };
+    let trial = Trial { machine: &machine, setting: String::new(), place: SettingSource::Nowhere };
     let file =
         format!("{OAUTH} sasl.oauthbearer.clock.skew.seconds=0 ottla.http.listeners=http://HOST:19094");
     assert!(trial.node(&file, |t| {
