@@ -46,7 +46,7 @@ pub(crate) fn trim() {}
 #[cfg(target_env = "gnu")]
 #[cfg(test)]
 mod tests {
-    use crate::serve::LogForm;
+    use crate::commands::serve::LogForm;
     use std::process::Command;
 
     const NAME: &str = "allocator::tests::a_node_keeps_a_freed_block_unless_the_environment_has_thresholds";

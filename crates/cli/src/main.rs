@@ -1,50 +1,21 @@
 //! The only binary: the server's modes and the command line.
 
-mod arguments;
-mod failure;
-mod profiles;
-mod serve;
-mod throttle;
-
-mod acl;
 mod allocator;
-mod backup;
-mod client_settings;
+mod arguments;
 mod clock;
-mod cluster;
-mod config;
+mod commands;
 mod connect;
-mod consume;
 mod container;
-mod decisions;
 mod examples;
-mod format;
-mod group;
-mod job;
+mod failure;
 mod kafka;
-mod manual;
-mod members;
-mod mirror;
-mod moves;
-mod nodes;
 mod output;
-mod perf;
-mod place;
-mod produce;
-mod profile;
-mod quota;
-mod redrive;
-mod role;
-mod schema;
-mod secure;
-mod sql;
-mod storage;
-mod token;
-mod topic;
-mod txn;
-mod user;
 
 use clap::{CommandFactory, Parser, Subcommand};
+use commands::{
+    acl, backup, cluster, config, consume, group, job, manual, mirror, perf, produce, profile, quota,
+    redrive, role, schema, secure, serve, sql, storage, token, topic, txn, user,
+};
 use failure::{Done, Failure};
 use features as _;
 use server::Levels;

@@ -178,7 +178,7 @@ async fn alter(admin: &Admin, entity: &Entity, changes: Changes) -> Done {
         "broker" => ResourceKind::Broker,
         _ => ResourceKind::BrokerLogger,
     };
-    crate::config::warn_of_ineffective(kind, &set);
+    crate::commands::config::warn_of_ineffective(kind, &set);
     Ok(())
 }
 

@@ -11,7 +11,7 @@ use server::settings::{Rendered, has_kafka_variables, render, to_java_properties
 pub(super) const FLAGS: &[&str] = &["base= fallback= log-dirs= client"];
 
 pub(super) fn run(mut flags: Flags) -> Done {
-    let variables = Vec::from_iter(crate::serve::environment());
+    let variables = Vec::from_iter(crate::commands::serve::environment());
     let fallback = flags.text("fallback")?.filter(|_| !has_kafka_variables(variables.iter().cloned()));
     let base = flags.text("base")?.or(fallback).map(|file| read_file(&file)).transpose()?;
     let (dirs, is_for_client) = (flags.text("log-dirs")?, flags.has("client"));

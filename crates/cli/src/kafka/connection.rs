@@ -5,8 +5,7 @@
 
 use super::flags::{Flags, missing, parse};
 use super::report::joined;
-use crate::client_settings::BROKERS;
-use crate::client_settings::{resolve, warn, warn_of_security, warn_of_unused};
+use crate::connect::client_settings::{BROKERS, resolve, warn, warn_of_security, warn_of_unused};
 use crate::failure::{Done, Failure, is_unanswered};
 use base::Span;
 use client::core::{Target, parse_addresses};

@@ -3,10 +3,10 @@
 use super::connection::{Connection, Properties};
 use super::flags::{Flags, parse, unsupported};
 use super::topics::matching;
-use crate::consume::{Out, leave, print_records};
+use crate::commands::consume::{Out, leave, print_records};
+use crate::commands::produce::Signals;
 use crate::failure::{Done, Failure};
 use crate::output::note;
-use crate::produce::Signals;
 use base::EndOffset;
 use client::{
     Admin, ClusterSettings, Consumer, ConsumerRecord, ConsumerSettings, GroupProtocol, GroupSettings,

@@ -2,8 +2,8 @@
 
 use super::connection::{Connection, Properties};
 use super::flags::{Flags, unsupported};
+use crate::commands::produce::{LineSyntax, Produce, codec};
 use crate::failure::{Done, Failure};
-use crate::produce::{LineSyntax, Produce, codec};
 use bytes::{Buf as _, Bytes};
 use client::{Acks, Header, ProducerRecord, ProducerSettings};
 use std::sync::Arc;

@@ -3,11 +3,11 @@
 use super::connection::{self, Connection};
 use super::flags::{Flags, missing, parse, unsupported};
 use super::report::{joined, outcome, table};
+use crate::arguments::position::LogPosition;
+use crate::commands::group::reset::{self, Selection};
+use crate::commands::group::{self, number};
 use crate::failure::{Done, Failure};
-use crate::group::reset::{self, Selection};
-use crate::group::{self, number};
 use crate::output::{note, say};
-use crate::place::LogPosition;
 use admin::offset_reset::{Members, Plan, Position, ResetError, Scope, require_no_members};
 use client::{Admin, GroupDescription, GroupListing, GroupMember};
 use cluster::config::items;

@@ -2,9 +2,9 @@
 
 use super::connection::read_file;
 use super::flags::{Flags, parse};
+use crate::commands::serve;
 use crate::failure::{Done, Failure};
 use crate::output::{note, say};
-use crate::serve;
 use cluster::config::{Overrides, broker_key};
 use server::settings::{Sources, in_variables, is_for_start_script};
 use server::{Announced, Levels};

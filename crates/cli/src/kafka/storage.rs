@@ -60,7 +60,7 @@ fn first_formatted(dirs: &[String]) -> Done<Option<(&str, String)>> {
 fn node_settings(flags: &mut Flags) -> Done<Overrides> {
     let mut file = read_file(&flags.required("config")?)?;
     // The node reads these variables too, and they may name another directory.
-    let own = crate::serve::environment().filter(|(name, _)| name.starts_with("OTTLA_"));
+    let own = crate::commands::serve::environment().filter(|(name, _)| name.starts_with("OTTLA_"));
     file.extend(server::settings::in_variables(&Vec::from_iter(own)));
     file.extend(crate::container::default_for_tools(&file));
     server::settings::provide(file).map_err(|error| Failure::usage(error.0))

@@ -122,7 +122,7 @@ async fn create(mut flags: Flags) -> Done {
         }
         tokio::time::sleep(RETRY_BACKOFF).await;
     }
-    crate::config::warn_of_ineffective(ResourceKind::Topic, &topic.configs);
+    crate::commands::config::warn_of_ineffective(ResourceKind::Topic, &topic.configs);
     say(&format!("Created topic {}.", topic.name))
 }
 

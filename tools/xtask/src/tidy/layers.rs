@@ -17,7 +17,7 @@ const CYCLES: &[(&str, usize)] = &[
     ("admin", 3),
     ("auth", 9),
     ("broker", 5),
-    ("cli", 11),
+    ("cli", 2),
     ("client", 7),
     ("cluster", 10),
     ("codec", 2),
