@@ -4,7 +4,7 @@
 //! reports that it ends at offset 0.
 
 use crate::configs::{Changes, Retention};
-use crate::link::Link;
+use crate::context::Link;
 use crate::node::{Node, TIMEOUT};
 use crate::{offsets, promotion};
 use base::PartitionIndex;

@@ -4,7 +4,7 @@
 //! So the search begins at the ends of the logs, where they differ if at all, and does not read the rest. Where retention
 //! or compaction has removed the common batches, the offsets that the promotion has recorded take their place.
 
-use crate::link::{Link, SourceTopics};
+use crate::context::{Link, SourceTopics};
 use crate::node::Node;
 use crate::{promotion, source};
 use base::{EndOffset, PartitionIndex, TopicId, planted};

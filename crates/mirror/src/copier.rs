@@ -14,9 +14,8 @@ mod store;
 pub(crate) use log_start::deleted_here;
 pub use log_start::{PLACEHOLDER_PRODUCER, placeholder};
 
-use crate::link::Link;
+use crate::context::Link;
 use crate::node::Node;
-use crate::plan::Parts;
 use crate::views::NewViews;
 use base::{EndOffset, Instant, PartitionIndex, Span, Uuid};
 use broker::LinkNote;
@@ -42,6 +41,9 @@ const PARTITION_BYTES_MAX: i32 = 1 << 20;
 /// The pause after a failure that passes by itself, and after one that may need an operator.
 const PAUSE: Span = Span::from_millis(500);
 const LONG_PAUSE: Span = Span::from_secs(10);
+
+/// Partitions of the other cluster, with the topics that they are copied to.
+pub(crate) type Parts = BTreeMap<TopicPartition, Arc<Topic>>;
 
 /// A partition that is copied.
 struct Part {

@@ -7,8 +7,9 @@
 mod share;
 
 use crate::configs::{TOPICS_MAX, altered, rejected};
+use crate::context::Link;
+use crate::context::Synced;
 use crate::group_list::GroupList;
-use crate::link::Link;
 use crate::node::{Node, TIMEOUT, coordinator, is_in_charge};
 use crate::offsets::{self, Offsets};
 use base::{TopicId, planted};
@@ -40,15 +41,6 @@ const RENEW_EVERY: u32 = 60 * FULL_EVERY;
 const NAMED_MAX: usize = 20;
 
 type Key = (TopicId, i32);
-
-/// What one pass leaves for the next.
-#[derive(Default)]
-pub(crate) struct Synced {
-    /// The source offsets that it has handled, by group.
-    groups: BTreeMap<String, BTreeMap<Key, i64>>,
-    /// The passes since the last renewal.
-    passes: u32,
-}
 
 /// An offset in this cluster.
 #[derive(Clone, Copy, Debug)]

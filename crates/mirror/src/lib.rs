@@ -10,6 +10,7 @@ pub mod admin;
 mod adoption;
 mod compare;
 mod configs;
+mod context;
 mod copier;
 mod group_list;
 mod groups;

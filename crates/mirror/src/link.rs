@@ -1,5 +1,6 @@
 //! A link: connects to the other cluster, and keeps all of its work going.
 
+use crate::context::{Link, SILENT};
 use crate::node::Node;
 use crate::settings::Settings;
 use crate::throttle::Throttle;
@@ -19,34 +20,6 @@ use tokio::sync::{Mutex, Notify, watch};
 const RETRY_AFTER: Duration = Duration::from_secs(2);
 /// The link is down after this time without a response. It sends a request at least every five seconds.
 const SILENCE_MAX: Span = Span::from_secs(12);
-/// The error of a link or a partition whose requests have not timed out yet.
-pub(crate) const SILENT: &str = "the source cluster does not respond";
-
-/// The topics of the other cluster that are copied, by name.
-pub(crate) type SourceTopics = BTreeMap<String, TopicDescription>;
-
-/// A link that is connected.
-pub(crate) struct Link<N> {
-    pub(crate) node: N,
-    pub(crate) name: Arc<str>,
-    pub(crate) settings: Settings,
-    /// For everything but fetches.
-    pub(crate) source: Admin,
-    /// Shared by all that fetch for the link on this node.
-    pub(crate) throttle: Throttle,
-    /// Each task that waits for views has a clone.
-    pub(crate) views: NewViews,
-    /// The topics of the other cluster have to be looked at again.
-    pub(crate) is_outdated: Notify,
-    /// The id of the source cluster.
-    pub(crate) source_cluster: String,
-    /// When the source cluster last responded.
-    pub(crate) responded_at: Cell<Instant>,
-    /// Held while topics are synchronized, so that older settings cannot overwrite newer ones.
-    pub(crate) topic_sync: Mutex<topics::Unchanged>,
-    /// Held while group offsets are synchronized, for the same reason.
-    pub(crate) group_sync: Mutex<groups::Synced>,
-}
 
 /// Works until it is aborted.
 pub(crate) async fn run<N: Node>(node: N, name: Arc<str>, set: Arc<Overrides>, views: NewViews) {

@@ -1,7 +1,7 @@
 //! Which partitions this node copies, and from which broker of the other cluster.
 
-use crate::copier;
-use crate::link::{Link, SourceTopics};
+use crate::context::{Link, SourceTopics};
+use crate::copier::{self, Parts};
 use crate::node::Node;
 use base::PartitionIndex;
 use broker::{CopyState, View};
@@ -17,9 +17,6 @@ use tokio::task::JoinSet;
 
 /// The state of a partition before the first response of its source.
 pub(crate) const CONNECTING: &str = "connecting";
-
-/// Partitions of the other cluster, with the topics that they are copied to.
-pub(crate) type Parts = BTreeMap<TopicPartition, Arc<Topic>>;
 
 /// What a view says about the copies of a link.
 #[derive(Default)]

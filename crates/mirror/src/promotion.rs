@@ -5,7 +5,7 @@
 //! can be repeated, so that it does not matter which node ends it.
 
 use crate::configs::{self, Changes, alter};
-use crate::link::Link;
+use crate::context::Link;
 use crate::node::{Node, TIMEOUT};
 use base::Uuid;
 use broker::View;

@@ -10,7 +10,7 @@
 mod source;
 
 use crate::configs::{self, TOPICS_MAX, altered};
-use crate::link::Link;
+use crate::context::Link;
 use crate::node::{Node, is_in_charge};
 use crate::offsets::{self, Offsets};
 use crate::{groups, plan, topics};

@@ -2,7 +2,8 @@
 
 use crate::adoption::{self, Adoption};
 use crate::configs::{self, Changes, Configs, Retention, Rules, TOPICS_MAX, altered};
-use crate::link::{Link, SourceTopics};
+use crate::context::Unchanged;
+use crate::context::{Link, SourceTopics};
 use crate::node::{Node, TIMEOUT, is_in_charge};
 use crate::offsets::{self, Offsets};
 use crate::origins::{Origins, SourceLinks, source_links};
@@ -34,9 +35,6 @@ const PAUSE_MIN: Duration = Duration::from_millis(250);
 pub(crate) const PROMOTED: &str = "it was promoted here";
 /// Why a topic that both clusters have is not mirrored yet.
 pub(crate) const BOTH_EMPTY: &str = "it is empty in both clusters";
-
-/// The overrides of each source topic that have not changed since the link first read them.
-pub(crate) type Unchanged = BTreeMap<String, Overrides>;
 
 /// The subject of a conflict about a topic's settings.
 pub(crate) fn settings_of(topic: &str) -> String {

@@ -6,7 +6,7 @@
 //! The link removes only ACLs that it has mirrored, and only while it mirrors their resource. It records them in the metadata, or
 //! below level 17 in memory. An ACL that both clusters have counts as mirrored.
 
-use crate::link::Link;
+use crate::context::Link;
 use crate::node::{Node, TIMEOUT};
 use crate::plan;
 use base::planted;
