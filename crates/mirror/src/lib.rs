@@ -5,36 +5,24 @@
 //! is remembered here: after a failure another node finds in the logs and in the metadata how far the copies are.
 #![forbid(unsafe_code)]
 
-mod access;
 pub mod admin;
-mod adoption;
-mod compare;
 mod configs;
-mod context;
-mod copier;
 mod group_list;
-mod groups;
 mod link;
 mod node;
 mod offsets;
-mod origins;
-mod plan;
-mod promotion;
-mod restored;
 mod settings;
 mod source;
-mod stop;
-mod throttle;
-mod topics;
 mod views;
 
-pub use access::acls::to_rule;
 pub use group_list::GroupList;
+pub use link::access::acls::to_rule;
 pub use node::Node;
 pub use settings::{selected_topics, without_files};
 
 use broker::View;
 use cluster::config::{Overrides, ResourceKind};
+use link::promotion;
 use node::is_in_charge;
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -5,14 +5,13 @@ mod groups;
 mod torn;
 
 use super::{Compared, LOOK_EVERY, MirrorError, Outcome, link};
-use crate::topics::{BOTH_EMPTY, PROMOTED};
+use crate::link::topics::{BOTH_EMPTY, PROMOTED};
 use base::{EndOffset, LeaderEpoch, PartitionIndex};
 use broker::LinkNote;
 use client::{
-    Admin, AdminError, AlterOp, ConfigResource, ConsumerRecord, ErrorCode, Header, NewTopic, ProducerRecord,
-    Seek, TopicPartition,
+    Admin, AdminError, AlterOp, ConfigResource, Consumer, ConsumerRecord, ErrorCode, Header, NewTopic,
+    Producer, ProducerRecord, Seek, TopicPartition,
 };
-use client::{Consumer, Producer};
 use cluster::config::{
     Cut, MIRROR_COMPARING, MIRROR_CUTS_KEY, MIRROR_LINK_KEY, MIRROR_NOT_A_COPY, MIRROR_STATE_KEY,
     MIRROR_STOPPED,

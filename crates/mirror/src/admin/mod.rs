@@ -7,7 +7,7 @@ mod target;
 mod verify;
 
 pub use crate::configs::{Rejected, TOPICS_MAX, altered, rejected, restored_settings};
-pub use crate::copier::{PLACEHOLDER_PRODUCER, placeholder};
+pub use crate::link::copier::{PLACEHOLDER_PRODUCER, placeholder};
 pub use broker::CopyState;
 pub use failback::{Failback, Found, Step};
 pub use state::{Compared, LinkState, MirrorTopic, Status, Totals};

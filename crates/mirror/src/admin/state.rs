@@ -1,8 +1,8 @@
 //! How far all brokers have copied: each knows it of the partitions that it leads.
 
 use super::{MirrorError, Outcome};
-use crate::plan::CONNECTING;
-use crate::topics::{PROMOTED, settings_of};
+use crate::link::plan::CONNECTING;
+use crate::link::topics::{PROMOTED, settings_of};
 use broker::{CopyState, LinkNote};
 use cluster::config::{
     MIRROR_LINK_KEY, MIRROR_PAUSED, MIRROR_SKIPPED_KEY, MIRROR_STATE_KEY, Mirroring, Overrides, items,

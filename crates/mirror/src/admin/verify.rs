@@ -5,7 +5,7 @@
 mod keys;
 
 use super::{LOOK_EVERY, MirrorError, Outcome};
-use crate::copier::deleted_here;
+use crate::link::copier::deleted_here;
 use crate::source;
 use base::EndOffset;
 use client::{Admin, ClusterSettings, ConfigResource, OffsetSpec, TopicPartition};

@@ -25,7 +25,6 @@ const CYCLES: &[(&str, usize)] = &[
     ("dataflow", 2),
     ("formats", 3),
     ("kernels", 2),
-    ("mirror", 12),
     ("replica", 11),
     ("seglog", 13),
     ("server", 4),

@@ -2,7 +2,7 @@
 
 use super::{Found, LOOK_EVERY, MirrorError, Outcome};
 use crate::group_list::GroupList;
-use crate::groups::{is_accepted, mirrored};
+use crate::link::groups::{is_accepted, mirrored};
 use client::core::Target;
 use client::{Admin, AdminError, ErrorCode, GroupOffset, SHARE_PROTOCOL, Transport as _};
 use std::collections::BTreeMap;

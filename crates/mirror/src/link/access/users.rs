@@ -1,6 +1,6 @@
 //! Lets the users of SCRAM follow those of another Ottla cluster, with their passwords. Kafka does not give out their keys.
 
-use crate::context::Link;
+use crate::link::context::Link;
 use crate::node::{Node, TIMEOUT};
 use auth::sasl::scram::{Credential, ScramMechanism};
 use broker::View;

@@ -1,19 +1,31 @@
 //! A link: connects to the other cluster, and keeps all of its work going.
 
-use crate::context::{Link, SILENT};
+pub(crate) mod access;
+mod adoption;
+mod compare;
+mod context;
+pub(crate) mod copier;
+pub(crate) mod groups;
+mod origins;
+pub(crate) mod plan;
+pub(crate) mod promotion;
+mod restored;
+mod stop;
+mod throttle;
+pub(crate) mod topics;
+
 use crate::node::Node;
 use crate::settings::Settings;
-use crate::throttle::Throttle;
 use crate::views::NewViews;
-use crate::{access, compare, groups, plan, stop, topics};
-use base::{Instant, Span};
+use base::Span;
 use broker::loggers::MIRRORS;
-use client::{Admin, TopicDescription};
+use client::Admin;
 use cluster::config::{MIRROR_PAUSED, Overrides};
+use context::{Link, SILENT};
 use std::cell::Cell;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
+use throttle::Throttle;
 use tokio::sync::{Mutex, Notify, watch};
 
 /// The pause before a link is tried again.
@@ -62,7 +74,7 @@ async fn follow<N: Node>(node: &N, name: &Arc<str>, set: &Overrides, views: &New
     };
     // A migration may keep the CLUSTER_ID of its Kafka cluster.
     if cluster == node.view().node.cluster_id
-        && !matches!(crate::origins::source_links(&source).await, Ok(None))
+        && !matches!(crate::link::origins::source_links(&source).await, Ok(None))
     {
         return "bootstrap.servers names this cluster itself, or an Ottla cluster with the same CLUSTER_ID"
             .to_owned();

@@ -1,13 +1,12 @@
 //! Creates the topics of a link here, and lets their partitions and settings follow those of the other cluster.
 
-use crate::adoption::{self, Adoption};
+use super::adoption::{self, Adoption};
+use super::context::{Link, SourceTopics, Unchanged};
+use super::origins::{Origins, SourceLinks, source_links};
+use super::restored;
 use crate::configs::{self, Changes, Configs, Retention, Rules, TOPICS_MAX, altered};
-use crate::context::Unchanged;
-use crate::context::{Link, SourceTopics};
 use crate::node::{Node, TIMEOUT, is_in_charge};
 use crate::offsets::{self, Offsets};
-use crate::origins::{Origins, SourceLinks, source_links};
-use crate::restored;
 use broker::loggers::MIRRORS;
 use broker::{LinkNote, View};
 use client::Transport as _;

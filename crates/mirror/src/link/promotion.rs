@@ -4,8 +4,8 @@
 //! other cluster. When all have, the settings that make the topic a copy are removed, and clients can write. Everything
 //! can be repeated, so that it does not matter which node ends it.
 
+use super::context::Link;
 use crate::configs::{self, Changes, alter};
-use crate::context::Link;
 use crate::node::{Node, TIMEOUT};
 use base::Uuid;
 use broker::View;

@@ -4,16 +4,17 @@
 //! So the search begins at the ends of the logs, where they differ if at all, and does not read the rest. Where retention
 //! or compaction has removed the common batches, the offsets that the promotion has recorded take their place.
 
-use crate::context::{Link, SourceTopics};
+use super::context::{Link, SourceTopics};
+use super::promotion;
 use crate::node::Node;
-use crate::{promotion, source};
+use crate::source;
 use base::{EndOffset, PartitionIndex, TopicId, planted};
 use broker::{AWAITS_STORE, Compared, LinkNote, View};
 use client::TopicPartition;
 use cluster::Topic;
-use cluster::config::{Cleanup, Overrides, ResourceKind};
 use cluster::config::{
-    MIRROR_COMPARING, MIRROR_LINK_KEY, MIRROR_SOURCE_KEY, MIRROR_STATE_KEY, MIRROR_STOPPED,
+    Cleanup, MIRROR_COMPARING, MIRROR_LINK_KEY, MIRROR_SOURCE_KEY, MIRROR_STATE_KEY, MIRROR_STOPPED,
+    Overrides, ResourceKind,
 };
 use std::collections::BTreeMap;
 use std::future::Future;

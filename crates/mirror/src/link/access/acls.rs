@@ -6,9 +6,9 @@
 //! The link removes only ACLs that it has mirrored, and only while it mirrors their resource. It records them in the metadata, or
 //! below level 17 in memory. An ACL that both clusters have counts as mirrored.
 
-use crate::context::Link;
+use crate::link::context::Link;
+use crate::link::plan;
 use crate::node::{Node, TIMEOUT};
-use crate::plan;
 use base::planted;
 use broker::View;
 use broker::loggers::MIRRORS;

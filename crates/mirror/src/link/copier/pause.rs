@@ -1,7 +1,7 @@
 //! Keeps the lag current while the link's throttle holds the next fetch back.
 
 use super::{Copier, PAUSE, rest};
-use crate::context::SILENT;
+use crate::link::context::SILENT;
 use crate::node::Node;
 use crate::offsets;
 use base::Span;

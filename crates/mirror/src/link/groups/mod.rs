@@ -6,9 +6,8 @@
 
 mod share;
 
+use super::context::Link;
 use crate::configs::{TOPICS_MAX, altered, rejected};
-use crate::context::Link;
-use crate::context::Synced;
 use crate::group_list::GroupList;
 use crate::node::{Node, TIMEOUT, coordinator, is_in_charge};
 use crate::offsets::{self, Offsets};

@@ -14,7 +14,7 @@ mod store;
 pub(crate) use log_start::deleted_here;
 pub use log_start::{PLACEHOLDER_PRODUCER, placeholder};
 
-use crate::context::Link;
+use super::context::Link;
 use crate::node::Node;
 use crate::views::NewViews;
 use base::{EndOffset, Instant, PartitionIndex, Span, Uuid};

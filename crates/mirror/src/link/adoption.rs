@@ -3,10 +3,11 @@
 //! A client may write at any moment. So the topic is stopped first, and becomes a mirror topic only if every leader then
 //! reports that it ends at offset 0.
 
+use super::context::Link;
+use super::promotion;
 use crate::configs::{Changes, Retention};
-use crate::context::Link;
 use crate::node::{Node, TIMEOUT};
-use crate::{offsets, promotion};
+use crate::offsets;
 use base::PartitionIndex;
 use client::Transport as _;
 use client::core::Target;

@@ -1,7 +1,7 @@
 //! The state that the tasks of a link share.
 
+use super::throttle::Throttle;
 use crate::settings::Settings;
-use crate::throttle::Throttle;
 use crate::views::NewViews;
 use base::{Instant, TopicId};
 use client::{Admin, TopicDescription};

@@ -3,7 +3,7 @@
 pub(crate) mod acls;
 mod users;
 
-use crate::context::Link;
+use super::context::Link;
 use crate::node::{Node, TIMEOUT, is_in_charge};
 use broker::View;
 use broker::loggers::MIRRORS;

@@ -2,7 +2,7 @@
 
 use super::markers::headers;
 use super::{Copier, Fetched};
-use crate::context::SILENT;
+use crate::link::context::SILENT;
 use crate::node::Node;
 use crate::source;
 use client::core::Target;

@@ -1,7 +1,7 @@
 //! Which partitions this node copies, and from which broker of the other cluster.
 
-use crate::context::{Link, SourceTopics};
-use crate::copier::{self, Parts};
+use super::context::{Link, SourceTopics};
+use super::copier::{self, Parts};
 use crate::node::Node;
 use base::PartitionIndex;
 use broker::{CopyState, View};

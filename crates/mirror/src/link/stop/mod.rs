@@ -9,11 +9,11 @@
 
 mod source;
 
+use super::context::Link;
+use super::{groups, plan, topics};
 use crate::configs::{self, TOPICS_MAX, altered};
-use crate::context::Link;
 use crate::node::{Node, is_in_charge};
 use crate::offsets::{self, Offsets};
-use crate::{groups, plan, topics};
 use base::planted;
 use broker::{LinkNote, View};
 use client::{OffsetSpec, TopicDescription};
@@ -187,7 +187,7 @@ fn lack(here: Option<(i64, i64)>, there: Option<(i64, i64)>) -> Option<String> {
         return Some("the source has an open transaction, unreplicated records or no leader".to_owned());
     };
     if start > source_start {
-        return Some(crate::copier::deleted_here(source_start, start));
+        return Some(crate::link::copier::deleted_here(source_start, start));
     }
     (end != source_end).then(|| format!("it ends at offset {end}, and the source at {source_end}"))
 }

@@ -1,6 +1,6 @@
 //! Recognizes a source topic that was deleted and restored: it has a new id, and the records that were copied.
 
-use crate::context::Link;
+use super::context::Link;
 use crate::node::{Node, TIMEOUT};
 use crate::{offsets, source};
 use client::{Admin, OffsetSpec, TopicDescription, TopicPartition};
