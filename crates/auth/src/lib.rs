@@ -9,6 +9,7 @@ extern crate alloc;
 pub mod delegation;
 pub mod encryption;
 pub mod jaas;
+mod mac;
 pub mod principal;
 pub mod sasl;
 pub mod secret;

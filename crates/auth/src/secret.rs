@@ -1,9 +1,11 @@
 //! Secrets: bytes that no log line shows, and that are overwritten when they are dropped.
 
-use crate::sasl::scram::{ScramMechanism, hmac};
+use crate::mac;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
+use hmac::Hmac;
+use sha2::Sha512;
 use subtle::ConstantTimeEq;
 use zeroize::Zeroizing;
 
@@ -94,7 +96,7 @@ impl NodeSecret {
     }
 
     pub(crate) fn derive(&self, purpose: &[u8], of: &[u8]) -> Vec<u8> {
-        hmac(ScramMechanism::Sha512, self.0.expose(), &[purpose, b"\0", of])
+        mac::code::<Hmac<Sha512>>(self.0.expose(), &[purpose, b"\0", of])
     }
 }
 

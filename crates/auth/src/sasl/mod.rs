@@ -2,12 +2,14 @@
 
 pub mod client;
 mod gssapi;
+mod login;
 mod oauth;
 mod plain;
 pub mod scram;
 
-pub use client::{Account, Client, ClientError};
+pub use client::Client;
 pub use gssapi::{Kerberos, NoKerberos, SecurityContext};
+pub use login::{Account, ClientError};
 pub use oauth::{Bearer, Extensions, NoTokens, Tokens};
 pub use plain::PasswordDigest;
 

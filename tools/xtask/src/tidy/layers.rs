@@ -15,7 +15,6 @@ const OWNERS: &[&str] = &[];
 /// The files in the largest cycle of each crate that has one. These numbers may only shrink.
 const CYCLES: &[(&str, usize)] = &[
     ("admin", 3),
-    ("auth", 9),
     ("broker", 5),
     ("cli", 2),
     ("client", 7),

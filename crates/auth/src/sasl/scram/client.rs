@@ -2,7 +2,7 @@
 
 use super::messages::{ServerFirst, encode, escape, server_signature};
 use super::{ITERATIONS_MIN, ScramMechanism, hash, hmac, salt_password, xor};
-use crate::sasl::client::{Account, ClientError};
+use crate::sasl::login::{Account, ClientError};
 use crate::secret::Secret;
 use alloc::format;
 use alloc::string::String;

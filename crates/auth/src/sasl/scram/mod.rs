@@ -11,9 +11,10 @@ pub use client::SaltedPassword;
 pub(super) use messages::escape;
 pub(super) use server::Server;
 
+use crate::mac::code;
 use crate::secret::Secret;
 use alloc::vec::Vec;
-use hmac::{Hmac, KeyInit, Mac};
+use hmac::Hmac;
 use sha2::{Digest, Sha256, Sha512};
 use zeroize::Zeroizing;
 
@@ -121,13 +122,6 @@ pub fn salt_password(mechanism: ScramMechanism, password: &Secret, salt: &[u8], 
 
 /// The HMAC of the parts, one after the other.
 pub(crate) fn hmac(mechanism: ScramMechanism, key: &[u8], parts: &[&[u8]]) -> Vec<u8> {
-    fn code<M: Mac + KeyInit>(key: &[u8], parts: &[&[u8]]) -> Vec<u8> {
-        let Ok(mut mac) = <M as KeyInit>::new_from_slice(key) else {
-            unreachable!("HMAC takes keys of any length");
-        };
-        parts.iter().for_each(|part| mac.update(part));
-        mac.finalize().into_bytes().to_vec()
-    }
     match mechanism {
         ScramMechanism::Sha256 => code::<Hmac<Sha256>>(key, parts),
         ScramMechanism::Sha512 => code::<Hmac<Sha512>>(key, parts),
