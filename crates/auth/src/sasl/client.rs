@@ -7,7 +7,6 @@ use crate::secret::Secret;
 use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
-use core::fmt;
 
 /// A login of a client.
 #[derive(Debug)]

@@ -14,6 +14,7 @@ pub mod error;
 pub mod metadata;
 pub mod partitioner;
 pub mod producer;
+mod record;
 
 pub use cluster::{Answer, Cluster, ClusterSettings, Completion, Target};
 pub use connection::ConnectionId;

@@ -17,7 +17,7 @@ const CYCLES: &[(&str, usize)] = &[
     ("admin", 3),
     ("broker", 5),
     ("cli", 2),
-    ("client", 7),
+    ("client", 3),
     ("cluster", 10),
     ("codec", 2),
     ("console", 2),

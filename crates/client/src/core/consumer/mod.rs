@@ -15,6 +15,7 @@ mod settings;
 #[cfg(test)]
 mod tests;
 
+pub use super::record::TopicPartition;
 pub use group::{Assignor, ConsumedOffsets, GroupProtocol, GroupSettings};
 pub use records::ConsumerRecord;
 #[cfg(feature = "tokio")]
@@ -30,16 +31,7 @@ use records::Unread;
 use session::Session;
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
-use wire::{ErrorCode, Str};
-
-/// One partition of one topic.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct TopicPartition {
-    /// The topic.
-    pub topic: Str,
-    /// The partition.
-    pub partition: i32,
-}
+use wire::ErrorCode;
 
 /// Where to go on reading.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -493,12 +485,6 @@ impl Core for Consumer {
 
     fn wake_at(&self) -> Option<Instant> {
         [self.cluster.owner_wake_at(), self.wake_at].into_iter().flatten().min()
-    }
-}
-
-impl fmt::Display for TopicPartition {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}-{}", self.topic, self.partition)
     }
 }
 

@@ -3,8 +3,8 @@
 //! Keys, values and headers share the buffer of the answer, or that of the decompressed batch: nothing is
 //! copied. A batch that is cut off at the end of an answer is left for the next one.
 
-use super::{ConsumerSettings, Isolation, TopicPartition};
-use crate::core::producer::Header;
+use super::{ConsumerSettings, Isolation};
+use crate::core::record::{Header, TopicPartition};
 use base::{EndOffset, LastOffset, Timestamp};
 use bytes::Bytes;
 use codec::Codec;

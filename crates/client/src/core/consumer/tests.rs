@@ -10,6 +10,7 @@ use crate::core::{Address, ConnectionId};
 use base::{Span, Uuid};
 use bytes::{Bytes, BytesMut};
 use std::collections::BTreeSet;
+use wire::Str;
 use wire::api_versions::{ApiVersion, ApiVersionsResponse};
 use wire::fetch::{AbortedTransaction, FetchRequest, FetchResponse, FetchableTopicResponse, PartitionData};
 use wire::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};

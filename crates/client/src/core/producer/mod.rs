@@ -17,6 +17,7 @@ mod transactional;
 #[cfg(test)]
 mod tests;
 
+pub use super::record::Header;
 pub use settings::{Acks, ProducerSettings, TransactionSettings};
 pub use transaction::TransactionError;
 pub use transactional::TransactionalProducer;
@@ -34,15 +35,6 @@ use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use transaction::Transaction;
 use wire::{ErrorCode, Str};
-
-/// A header of a record.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Header {
-    /// Meant to be UTF-8.
-    pub key: Bytes,
-    /// May be null.
-    pub value: Option<Bytes>,
-}
 
 /// A record to be produced.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

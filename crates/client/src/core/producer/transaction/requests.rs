@@ -3,9 +3,10 @@
 use super::{End, Step, Transaction};
 use crate::core::CallId;
 use crate::core::cluster::{Cluster, Completion, Target, millis};
-use crate::core::consumer::{ConsumedOffsets, TopicPartition};
+use crate::core::consumer::ConsumedOffsets;
 use crate::core::error::code_of;
 use crate::core::producer::ProduceError;
+use crate::core::record::TopicPartition;
 use base::Now;
 use std::collections::BTreeMap;
 use wire::add_offsets_to_txn::AddOffsetsToTxnRequest;
