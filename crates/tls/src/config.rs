@@ -1,6 +1,7 @@
 //! Configurations of rustls, for listeners and for clients.
 
-use crate::verifier::{AsInJava, Unverified, raw_key};
+use crate::store::UNKNOWN_EXTENSION;
+use crate::verifier::{AsInJava, HostNames, Unverified, raw_key};
 use crate::{Certificates, Identity, TlsError};
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier as _;
@@ -14,9 +15,6 @@ use rustls::{
     SupportedProtocolVersion, version,
 };
 use std::sync::Arc;
-
-pub(crate) const UNKNOWN_EXTENSION: &str =
-    "a certificate has an unknown critical extension: issue it again without that, or not as critical";
 
 /// Whether clients must have certificates: `ssl.client.auth`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -38,16 +36,6 @@ pub struct Versions {
     pub protocols: Vec<String>,
     /// Such as `TLS_AES_256_GCM_SHA384`.
     pub ciphers: Vec<String>,
-}
-
-/// Whether a client checks that the certificate belongs to the host: `ssl.endpoint.identification.algorithm`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum HostNames {
-    /// The default, `https`.
-    #[default]
-    Checked,
-    /// The empty value.
-    Unchecked,
 }
 
 impl Versions {

@@ -5,21 +5,17 @@
 mod authority;
 mod config;
 mod files;
-mod jks;
-mod pem;
-mod pkcs12;
 mod secret_keys;
 mod store;
 mod subject;
 mod verifier;
 
 pub use authority::{Authority, Issued};
-pub use config::{
-    ClientAuth, HostNames, Versions, client, explained, lacks_issuer, nonce, server, unverified_client,
-};
+pub use config::{ClientAuth, Versions, client, explained, lacks_issuer, nonce, server, unverified_client};
 pub use files::Store;
 pub use input::text::decode_or_latin1 as decode_text;
 pub use rustls;
 pub use secret_keys::SecretKeys;
 pub use store::{Certificates, Identity, Source, TlsError};
 pub use subject::{can_issue, expires, subject};
+pub use verifier::HostNames;

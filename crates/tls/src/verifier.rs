@@ -4,8 +4,8 @@
 //! extensions, regardless of the issuer. On those three errors, verification falls back to AWS-LC. As in Java, a trust store may
 //! pin a leaf certificate, and host name verification uses the common name if there are no subject alternative names.
 
+use crate::Certificates;
 use crate::subject::{common_host_name, public_key};
-use crate::{Certificates, HostNames};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{WebPkiServerVerifier, verify_server_name};
 use rustls::crypto::{self, WebPkiSupportedAlgorithms};
@@ -17,6 +17,16 @@ use rustls::{
 };
 use std::sync::Arc;
 use x509::{Chain, Host, Purpose, Refusal};
+
+/// Whether a client checks that the certificate belongs to the host: `ssl.endpoint.identification.algorithm`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum HostNames {
+    /// The default, `https`.
+    #[default]
+    Checked,
+    /// The empty value.
+    Unchecked,
+}
 
 /// A verifier of rustls, with what it was built from.
 #[derive(Debug)]

@@ -29,7 +29,6 @@ const CYCLES: &[(&str, usize)] = &[
     ("server", 4),
     ("sim", 24),
     ("sql", 2),
-    ("tls", 6),
     ("worker", 2),
     ("xtask", 3),
 ];

@@ -1,10 +1,16 @@
 //! Key stores and trust stores, whatever their format: it is recognised by the content, because keytool has written PKCS12
 //! into files called `.jks` for years.
 
-use crate::{jks, pem, pkcs12};
+mod jks;
+mod pem;
+mod pkcs12;
+
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use std::fmt;
 use x509::{Chain, Purpose, Refusal};
+
+pub(crate) const UNKNOWN_EXTENSION: &str =
+    "a certificate has an unknown critical extension: issue it again without that, or not as critical";
 
 /// A store that cannot be used: one sentence with the remedy.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -152,7 +158,7 @@ impl Identity {
         // Extensions are checked before the validity period.
         let verdict =
             Chain { own, intermediates: &[], trusted: std::slice::from_ref(own) }.verify(Purpose::Server, 0);
-        (verdict == Err(Refusal::CriticalExtension)).then_some(crate::config::UNKNOWN_EXTENSION)
+        (verdict == Err(Refusal::CriticalExtension)).then_some(crate::store::UNKNOWN_EXTENSION)
     }
 }
 
