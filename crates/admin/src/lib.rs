@@ -18,7 +18,6 @@ pub mod reassignment;
 pub mod retained;
 pub mod survey;
 pub mod tasks;
-pub mod throttle;
 pub mod traffic;
 pub mod transactions;
 pub mod undelete;

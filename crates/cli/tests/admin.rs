@@ -243,12 +243,14 @@ fn waiting_for_a_reassignment_fails_if_it_is_cancelled() {
 fn the_throttle_of_a_topic_with_many_partitions_fits_its_config() {
     let nodes = Nodes::in_racks(&["a", "a"]);
     nodes.say("topic create wide -p 1 -r 1");
-    let all = admin::throttle::ThrottledReplicas {
+    let all = admin::reassignment::throttle::ThrottledReplicas {
         leaders: (0..9_000).map(|index| format!("{index}:1")).collect(),
         followers: vec!["0:2".to_owned()],
     };
-    let throttle =
-        admin::throttle::Throttle { topics: [("wide".to_owned(), all)].into(), brokers: [1, 2].into() };
+    let throttle = admin::reassignment::throttle::Throttle {
+        topics: [("wide".to_owned(), all)].into(),
+        brokers: [1, 2].into(),
+    };
     let leaders = || {
         let (topic, key) =
             (ConfigResource::Topic("wide".to_owned()), "leader.replication.throttled.replicas");

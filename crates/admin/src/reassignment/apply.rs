@@ -1,8 +1,8 @@
 //! Starts the reassignments of a plan in batches, and cancels them.
 
 use super::layout::has_cordon;
+use super::throttle::Throttle;
 use super::{Layout, Move, Plan, is_cordoned};
-use crate::throttle::Throttle;
 use base::{BrokerId, Span};
 use client::{
     Admin, AdminError, AlterOp, ConfigResource, ErrorCode, OngoingReassignment, Reassignment, Transport,

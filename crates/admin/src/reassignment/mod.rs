@@ -6,6 +6,7 @@ mod apply;
 mod layout;
 #[cfg(test)]
 mod tests;
+pub mod throttle;
 
 pub use apply::{
     BATCH_MAX, Options, Progress, cancel_drain, cancel_topic, drain_while_cordoned, set_cordon,

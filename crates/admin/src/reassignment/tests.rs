@@ -1,6 +1,6 @@
 use super::layout::{Broker, BrokerState};
+use super::throttle::Throttle;
 use super::*;
-use crate::throttle::Throttle;
 use base::Rng;
 
 /// Brokers from id 1 on, with a letter for each rack or `-` for none, and the partitions of the topic `t`.

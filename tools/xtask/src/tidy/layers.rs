@@ -14,7 +14,7 @@ const LAYERS: [&[&str]; 6] =
 const OWNERS: &[&str] = &[];
 /// The files in the largest cycle of each crate that has one. These numbers may only shrink.
 const CYCLES: &[(&str, usize)] = &[
-    ("admin", 3),
+    ("admin", 2),
     ("broker", 5),
     ("cli", 2),
     ("client", 3),

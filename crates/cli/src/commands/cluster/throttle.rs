@@ -3,7 +3,7 @@
 use crate::connect::{Connect, block_on};
 use crate::failure::{Done, Failure};
 use crate::output::say;
-use admin::throttle::Throttle;
+use admin::reassignment::throttle::Throttle;
 use clap::Args;
 
 /// `ottla cluster unthrottle`

@@ -1,7 +1,7 @@
 //! Replication throttles for reassignments (KIP-73). The keys and their values are those of Kafka's
 //! `kafka-reassign-partitions`, so that either tool can remove a throttle that the other has set.
 
-use crate::reassignment::Move;
+use super::Move;
 use client::{Admin, AdminError, AlterOp, ConfigResource, ConfigSource, Transport};
 use cluster::config::{FOLLOWER_RATE_KEY, FOLLOWER_THROTTLED_KEY, LEADER_RATE_KEY, LEADER_THROTTLED_KEY};
 use std::collections::{BTreeMap, BTreeSet};
