@@ -1,13 +1,13 @@
 //! `ottla job export`: collects the offsets of a job, and samples its topics for what Flink has to be told about them.
 
 use crate::cluster::Cluster;
+use crate::definition::definition;
 use crate::format::{Payload, Schemas, encoded_column};
 use crate::parent::Parent;
 use crate::record::Record;
-use crate::script::catalog;
+use crate::script::{catalog, manage};
 use crate::source::{Extent, Reader as _, Topic};
 use crate::stop::Stop;
-use crate::{catalog, manage};
 use arrow::datatypes::DataType;
 use client::OffsetSpec;
 use client::core::partitioner::partition_of_key;
@@ -18,9 +18,9 @@ use sql::{Export, Exported, Format, Hidden, Secrets, Table, TopicFacts};
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) fn run(name: &str, request: &Request, cluster: &Cluster, parent: &Parent) -> Result<(), Stop> {
-    let jobs::Job { definition, status, .. } =
+    let jobs::Job { definition: json, status, .. } =
         cluster.ask(async |admin| jobs::describe_one(admin, name).await)?;
-    let (definition, schemas) = (manage::definition(&definition)?, Schemas::new(parent));
+    let (definition, schemas) = (definition(&json)?, Schemas::new(parent));
     let (job, servers): (_, Vec<_>) = (
         definition.plan(&Secrets::new())?,
         cluster.settings.bootstrap.iter().map(ToString::to_string).collect(),

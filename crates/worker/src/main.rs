@@ -3,29 +3,19 @@
 //! `ottla` starts it, and the two exchange JSON lines ([`jobs::protocol`]).
 #![forbid(unsafe_code)]
 
-mod catalog;
-mod chain;
 mod connector;
-mod downtime;
+mod definition;
 mod editor;
 mod export;
 mod format;
-mod goal;
-mod inputs;
 mod job;
-mod lookup;
-mod manage;
-mod names;
 mod output;
 mod parent;
 mod pipeline;
-mod query;
-mod replacement;
 mod replicated;
 mod script;
 mod source;
 mod upsert;
-mod widening;
 
 use cluster::Cluster;
 use features as _;

@@ -5,9 +5,9 @@
 
 use super::checkpoint::{Checkpoint, FORMAT};
 use crate::format::{Payload, minified};
-use crate::inputs::Input;
 use crate::output::Output;
 use crate::pipeline::Pipeline;
+use crate::pipeline::inputs::Input;
 use crate::record::Record;
 use crate::stop::Stop;
 use crate::upsert::Migrated;

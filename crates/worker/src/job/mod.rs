@@ -22,16 +22,17 @@ mod warnings;
 mod widening;
 
 use crate::cluster::Cluster;
-use crate::downtime::Downtime;
+use crate::definition::definition;
 use crate::format::Schemas;
-use crate::inputs::Storage;
 use crate::output::{Output, TopicTarget};
 use crate::parent::Parent;
 use crate::pipeline::Pipeline;
+use crate::pipeline::downtime::Downtime;
+use crate::pipeline::inputs::Storage;
+use crate::pipeline::widening::Widener;
 use crate::source::{Extent, Progress, Reader as _, Streams, Topic, stable_ends};
 use crate::stop::Stop;
-use crate::widening::Widener;
-use crate::{clock, connector, manage};
+use crate::{clock, connector};
 use base::planted;
 use checkpoint::{Checkpoint, FORMAT, format_at};
 use dataflow::State;
@@ -46,7 +47,7 @@ use sender::Sender;
 use sql::{Definition, Job, Key, Replication, Secrets};
 use status::Monitor;
 use std::collections::{BTreeMap, BTreeSet};
-use store::{Mark, Store, StoreConfig};
+use store::StoreConfig;
 
 /// The most bytes in a batch of several records.
 const BATCH_BYTES: usize = 512 << 10;
@@ -58,7 +59,7 @@ const REBUILD: &str = "To start over from what the inputs have now, run its stat
 pub(crate) fn run(task: &Task, cluster: &Cluster, parent: &Parent, memory_bytes: u64) -> Result<(), Stop> {
     let secrets =
         task.secrets.as_deref().and_then(|json| serde_json::from_str(json).ok()).unwrap_or_default();
-    let definition = manage::definition(&task.definition)?;
+    let definition = definition(&task.definition)?;
     let place = StoreConfig { directory: task.directory.clone().into(), memory_bytes };
     if let Some(options) = Replication::of(&definition, &secrets)? {
         let job = cdc::replication::Job { task, options, generation: definition.generation };

@@ -5,8 +5,8 @@
 use crate::clock;
 use crate::cluster::Cluster;
 use crate::format::untyped;
+use crate::pipeline::widening::Widener;
 use crate::stop::Stop;
-use crate::widening::Widener;
 use arrow::datatypes::DataType;
 use sql::{Connector, Job, Source, Table, types};
 use std::time::{Duration, Instant};

@@ -1,8 +1,8 @@
 //! The warnings in a job's status: what it has left out, and what holds its watermark back.
 
-use crate::chain::Chain;
 use crate::output::{Losses, Output};
 use crate::pipeline::Pipeline;
+use crate::pipeline::chain::Chain;
 use crate::source::{HoldCause, RETRY_MILLIS, Streams};
 use jobs::{Warning, WarningKind, Writer};
 use serde::{Deserialize, Serialize};

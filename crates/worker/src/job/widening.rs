@@ -4,7 +4,7 @@
 
 use crate::cluster::Cluster;
 use crate::format::untyped;
-use crate::manage;
+use crate::script::manage;
 use crate::stop::Stop;
 use jobs::protocol::Task;
 use jobs::{Action, AlterSqlJobRequest, REVISION_LEVEL};

@@ -1,12 +1,21 @@
 //! Runs the statements of a script.
 
-use crate::catalog::Tables;
+pub(crate) mod catalog;
+mod goal;
+mod lookup;
+pub(crate) mod manage;
+mod names;
+mod query;
+mod replacement;
+
+use crate::clock;
 use crate::cluster::Cluster;
-use crate::manage::{Manager, definition};
-use crate::names::Names;
+use crate::definition::definition;
 use crate::parent::{Parent, row_line};
-use crate::{clock, query, replacement};
+use catalog::Tables;
 use jobs::protocol::{Column, Event, Request};
+use manage::Manager;
+use names::Names;
 use sql::{
     Connector, Definition, Error, Job, Key, Mode, NewJob, Outcome, Outline, Replication, Result, Session,
     Statement,

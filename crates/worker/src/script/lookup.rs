@@ -4,8 +4,8 @@
 
 use crate::cluster::Cluster;
 use crate::format::{Objects, Style};
-use crate::inputs::Input;
 use crate::parent::Parent;
+use crate::pipeline::inputs::Input;
 use crate::source::{Reader, Record, records_at};
 use crate::stop::Stop;
 use arrow::array::RecordBatch;

@@ -5,7 +5,7 @@
 //! unchanged statement keeps its job, whatever its position. A changed one continues a job only if that cannot
 //! belong to another statement. Otherwise the script is refused: a guess would lose rows or repeat them.
 
-use crate::manage::{definition, output};
+use crate::definition::{definition, output};
 use sql::{Error, IfExists, Naming, Outline, OutlinedJob, Result};
 use std::collections::BTreeSet;
 

@@ -1,21 +1,26 @@
 //! Passes records through a dataflow: resolves updates, decodes, and finds the records that fail. Queries and jobs share it.
 
+pub(crate) mod chain;
+pub(crate) mod downtime;
+pub(crate) mod inputs;
+pub(crate) mod widening;
+
 use crate::clock;
 use crate::cluster::{Cluster, Offsets};
 use crate::connector::Stored;
-use crate::downtime::Downtime;
 use crate::format::Schemas;
-use crate::inputs::{Input, Storage};
 use crate::source::{HoldCause, Progress, Record, Streams, stable_ends};
 use crate::stop::Stop;
 use crate::upsert::{Applied, Retention, stand_in};
-use crate::widening::Widener;
 use arrow::array::Int8Array;
 use dataflow::{Changes, Dataflow, END, Lane, Output, START, State, Times, Watermarks};
+use downtime::Downtime;
+use inputs::{Input, Storage};
 use sql::{Error, Reading, Result, Source, Table};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
+use widening::Widener;
 
 /// How far an event time may be ahead of the clock.
 const AHEAD_MILLIS_MAX: i64 = 3_600_000;

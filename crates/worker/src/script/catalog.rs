@@ -1,8 +1,7 @@
 //! The tables of a script: the files of `--input`, or the topics of a cluster.
 
 use crate::cluster::Cluster;
-use crate::format::Schemas;
-use crate::format::{Payload, infer, untyped};
+use crate::format::{Payload, Schemas, infer, untyped};
 use crate::parent::Parent;
 use crate::replicated;
 use crate::source::{Extent, File, Reader, Record, Topic, start_offsets};

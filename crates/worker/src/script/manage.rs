@@ -1,12 +1,14 @@
 //! What statements do to jobs: creates the target of a new one, replaces, drops,  lists, and waits for them.
 
+use super::catalog;
+use super::goal::Goal;
+use super::replacement::{self, Replacement};
 use crate::cluster::{Cluster, FINALIZE};
+use crate::definition::{definition, output};
 use crate::format::Encoder;
-use crate::goal::Goal;
 use crate::parent::Parent;
-use crate::replacement::{self, Replacement};
 use crate::stop::Stop;
-use crate::{catalog, clock, connector, output};
+use crate::{clock, connector, output};
 use cdc::replication;
 use client::{NewTopic, OffsetSpec};
 use jobs::protocol::{Event, Request};
@@ -32,20 +34,9 @@ pub(crate) struct Manager<'a> {
     pub(crate) rebuilds: bool,
 }
 
-pub(crate) fn definition(json: &str) -> Result<Definition> {
-    serde_json::from_str(json).map_err(|error| {
-        Error::new(format!("the definition of the job is invalid, or of a later release: {error}"))
-    })
-}
-
 /// The topics that a job reads.
 fn inputs(job: &Job) -> BTreeSet<&str> {
     job.inputs().filter(|table| table.connector.is_topic()).map(|table| table.topic.as_str()).collect()
-}
-
-/// What the cluster stores as the output of a job with this target.
-pub(crate) fn output(target: &sql::Table) -> Result<String> {
-    connector::of(target).map_or_else(|| Ok(target.topic.clone()), |own| own.describe(target))
 }
 
 /// Why a statement cannot replace the job that has its name.
@@ -444,9 +435,9 @@ impl Manager<'_> {
             let output = output.map(|job| job.output.clone());
             let (exists, status) = (job.is_some(), job.map(|job| job.status).unwrap_or_default());
             let finish = || {
-                output
-                    .iter()
-                    .try_for_each(|topic| crate::goal::await_markers(self.cluster, topic, self.parent))?;
+                output.iter().try_for_each(|topic| {
+                    crate::script::goal::await_markers(self.cluster, topic, self.parent)
+                })?;
                 self.report_rejected(name, &status)
             };
             let detail = status.detail.as_deref().unwrap_or("it has not reported yet");

@@ -1,7 +1,6 @@
 //! The sources of a dataflow that read tables, and how each decodes its records.
 
-use crate::format::Decoder;
-use crate::format::Schemas;
+use crate::format::{Decoder, Schemas};
 use crate::record::Record;
 use crate::stop::Stop;
 use crate::upsert::Upserts;
@@ -10,6 +9,7 @@ use dataflow::{Changes, Dataflow, Idleness, NodeId, Times};
 use sql::{Reading, Result, Source, Table};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
+use worker_base::finding::Finding;
 
 /// What the records of the sources come from, and how their state is stored.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -71,7 +71,7 @@ impl Input {
     }
 
     /// Where its records have not matched its table since the last call.
-    pub(crate) fn take_findings(&mut self) -> impl Iterator<Item = worker_base::finding::Finding> {
+    pub(crate) fn take_findings(&mut self) -> impl Iterator<Item = Finding> {
         let of_updates = self.upserts.as_mut().map(|upserts| std::mem::take(&mut upserts.findings));
         self.shared
             .as_deref()

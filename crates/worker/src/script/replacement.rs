@@ -1,7 +1,7 @@
 //! Decides whether a statement may replace or rebuild a job. Neither may leave an old row behind, or write one twice.
 
 use crate::cluster::Cluster;
-use crate::manage::definition;
+use crate::definition::definition;
 use crate::parent::Parent;
 use crate::source::{Extent, Reader as _, Topic};
 use crate::stop::Stop;
@@ -116,7 +116,9 @@ impl Replacement<'_> {
             (Key::OfRecord | Key::Columns(_), true) => {
                 return Ok(self.check_rebuilt_target(&job.target.topic).map(|()| "rebuilt")?);
             }
-            _ if *output != crate::manage::output(&job.target)? || !has_results(self.cluster, self.old)? => {
+            _ if *output != crate::definition::output(&job.target)?
+                || !has_results(self.cluster, self.old)? =>
+            {
                 return Ok("rebuilt");
             }
             (Key::None, true) => (

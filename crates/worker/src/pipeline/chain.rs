@@ -67,7 +67,7 @@ impl Chain {
             (self.reached, self.rounds) = (self.promised.clone(), self.rounds + 1);
             self.floors.drain(..).for_each(|(source, floor)| pipeline.watermarks.set_floor(source, floor));
         }
-        let is_limited = |input: &crate::inputs::Input| {
+        let is_limited = |input: &crate::pipeline::inputs::Input| {
             input.has_watermark && upstream.writers.iter().any(|writer| writer.topic == input.table.topic)
         };
         pipeline.watermarks.set_limit(if self.rounds > 0 || pipeline.inputs.iter().any(is_limited) {

@@ -1,8 +1,8 @@
 //! Notices the records that contradict the inferred columns of a table, and proposes wider ones.
 
+use super::inputs::Input;
 use crate::format::infer::{self, Mismatch};
 use crate::format::{Schemas, untyped};
-use crate::inputs::Input;
 use crate::record::Record;
 use crate::stop::Stop;
 use dataflow::Changes;

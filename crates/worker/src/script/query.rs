@@ -1,17 +1,18 @@
 //! Runs a query, and sends the changes to its result.
 
-use crate::catalog::Tables;
-use crate::chain::Chain;
+use super::catalog::Tables;
+use super::lookup;
+use crate::clock;
 use crate::cluster::Cluster;
 use crate::format::{Style, Values, enclose};
-use crate::inputs::{Input, Storage};
 use crate::parent::{Parent, row_line};
+use crate::pipeline::chain::Chain;
+use crate::pipeline::inputs::{Input, Storage};
+use crate::pipeline::widening::Widener;
 use crate::pipeline::{Pipeline, Reason, Receiver, Rejected};
 use crate::source::{Reader, Record, Streams};
 use crate::stop::Stop;
 use crate::upsert::Retention;
-use crate::widening::Widener;
-use crate::{clock, lookup};
 use arrow::datatypes::Field;
 use dataflow::{Changes, Dataflow, END, START};
 use jobs::Upstream;
