@@ -7,54 +7,39 @@
 //! Event times and watermarks are milliseconds since 1970.
 #![forbid(unsafe_code)]
 
-mod accumulator;
-mod aggregate;
-mod barrier;
 mod changes;
 pub mod encoding;
-mod first;
 mod graph;
-mod join;
-mod key_filter;
 mod operator;
-mod over;
-mod pairs;
-pub mod pattern;
-mod rank;
-mod session;
-mod sort;
+mod operators;
 mod state;
-mod stateless;
-mod temporal;
 #[cfg(test)]
 mod tests;
-mod timeline;
+mod time;
 mod timers;
-mod watermarks;
-mod window;
-mod zone;
 
-pub use accumulator::{Function, divide_half_up};
-pub use aggregate::{Aggregate, Call};
-pub use barrier::{Barrier, Promise};
 pub use changes::Changes;
-pub use first::First;
 pub use graph::{Cursor, Dataflow, Edge, Evaluated, NodeId, Operator, Output};
-pub use join::{Expiry, Join};
 pub use operator::{Context, Stateful};
-pub use over::{Analytic, Frame, Over, OverShape};
-pub use pairs::{JoinKind, JoinShape};
-pub use rank::{Rank, Ranking};
-pub use session::Session;
-pub use sort::{Limit, Sort};
+pub use operators::accumulator::{Function, divide_half_up};
+pub use operators::aggregate::{Aggregate, Call};
+pub use operators::first::First;
+pub use operators::join::{Expiry, Join};
+pub use operators::over::{Analytic, Frame, Over, OverShape};
+pub use operators::pairs::{JoinKind, JoinShape};
+pub use operators::pattern;
+pub use operators::rank::{Rank, Ranking};
+pub use operators::session::Session;
+pub use operators::sort::{Limit, Sort};
+pub use operators::stateless::{Stateless, Times};
+pub use operators::temporal::Temporal;
 pub use state::{Entry, Space, State, Store};
-pub use stateless::{Stateless, Times};
-pub use temporal::Temporal;
-pub use timeline::Timeline;
+pub use time::barrier::{Barrier, Promise};
+pub use time::timeline::Timeline;
+pub use time::watermarks::{Idleness, Lane, Observed, Watermarks};
+pub use time::window::Windows;
+pub use time::zone::Zone;
 pub use timers::{Timer, Timers};
-pub use watermarks::{Idleness, Lane, Observed, Watermarks};
-pub use window::Windows;
-pub use zone::Zone;
 
 /// The watermark before the first record.
 pub const START: i64 = i64::MIN;

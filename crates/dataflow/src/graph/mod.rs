@@ -6,11 +6,11 @@ pub use revision::Cursor;
 
 use crate::changes::{self, Changes};
 use crate::operator::{Context, Stateful};
+use crate::operators::stateless::{Pass, Stateless, Times};
 use crate::state::State;
-use crate::stateless::{Pass, Stateless, Times};
-use crate::timeline::Timeline;
+use crate::time::timeline::Timeline;
+use crate::time::zone::Zone;
 use crate::timers::{Timer, Timers};
-use crate::zone::Zone;
 use crate::{BATCH_ROWS, END, START};
 use arrow::array::{AsArray as _, BooleanArray, UInt32Array};
 use datafusion_common::{DataFusionError, Result};

@@ -2,10 +2,10 @@
 
 use super::{Above, Dataflow, Edge, Node, Operator, Output, Receiver, Run, path};
 use crate::START;
-use crate::aggregate::Aggregate;
 use crate::changes::{self, Changes};
+use crate::operators::aggregate::Aggregate;
+use crate::operators::stateless::Stateless;
 use crate::state::State;
-use crate::stateless::Stateless;
 use arrow::array::{Int8Array, new_null_array};
 use datafusion_common::{DataFusionError, Result};
 use std::any::Any;

@@ -1,7 +1,7 @@
 //! `GROUP BY`: keeps the accumulators of each group. A changed group is emitted once per flush, or once when its window closes.
 
+use super::accumulator::{Accumulator, Aggregator, Function, Occurrences};
 use crate::BATCH_ROWS;
-use crate::accumulator::{Accumulator, Aggregator, Function, Occurrences};
 use crate::changes::Changes;
 use crate::encoding::{Codec, Reader, bounded, overflow, put_bytes, put_int, unbounded};
 use crate::operator::{Context, Stateful};

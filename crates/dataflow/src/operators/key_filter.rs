@@ -1,7 +1,7 @@
 //! Spares a join the range scans for keys that an input does not have. The Bloom filters of a store only help with whole keys.
 
+use super::join::BY_TIME;
 use crate::encoding::digest;
-use crate::join::BY_TIME;
 use crate::state::{Space, State};
 use datafusion_common::Result;
 use foldhash::fast::RandomState;

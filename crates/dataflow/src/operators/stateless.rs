@@ -1,9 +1,9 @@
 //! The operators that look at one row at a time.
 
 use crate::changes::{self, Changes};
-use crate::timeline::Timeline;
-use crate::window::Windows;
-use crate::zone::Zone;
+use crate::time::timeline::Timeline;
+use crate::time::window::Windows;
+use crate::time::zone::Zone;
 use crate::{END, START};
 use arrow::array::{Array as _, ArrayRef, AsArray as _, BooleanArray, Int64Array, UInt32Array};
 use arrow::compute::{cast, take};

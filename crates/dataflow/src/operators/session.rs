@@ -1,12 +1,13 @@
 //! `SESSION`: holds the rows of each key until a gap follows them, and then emits them with their window.
 
+use crate::BATCH_ROWS;
 use crate::changes::Changes;
 use crate::encoding::{Codec, Reader, bounded, put_int, sortable};
 use crate::operator::{Context, Stateful};
 use crate::state::{Space, State};
+use crate::time::window;
+use crate::time::zone::Zone;
 use crate::timers::{Timer, Timers};
-use crate::zone::Zone;
-use crate::{BATCH_ROWS, window};
 use arrow::array::Int8Array;
 use arrow::datatypes::{Schema, SchemaRef};
 use datafusion_common::Result;

@@ -5,8 +5,8 @@
 
 mod run;
 
-use crate::accumulator::{Aggregator, Arguments, Function, Occurrences};
-use crate::aggregate::Call;
+use super::accumulator::{Aggregator, Arguments, Function, Occurrences};
+use super::aggregate::Call;
 use crate::changes::Changes;
 use crate::encoding::{Codec, Encoded, Reader, bounded};
 use crate::operator::{Context, Stateful};

@@ -1,10 +1,10 @@
 //! Regular, interval and window joins: keeps the rows of both inputs by key, and pairs each change with those of the other.
 
+use super::key_filter::KeyFilter;
+use super::pairs::{JoinShape, Pair, Pairs, Side, pair};
 use crate::changes::{Changes, millis};
 use crate::encoding::{Reader, bounded, digest, put_int, sortable};
-use crate::key_filter::KeyFilter;
 use crate::operator::{Context, Stateful};
-use crate::pairs::{JoinShape, Pair, Pairs, Side, pair};
 use crate::state::{Space, State, after};
 use crate::timers::Timers;
 use crate::{BATCH_ROWS, END};

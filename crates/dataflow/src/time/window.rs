@@ -1,7 +1,7 @@
 //! `TUMBLE`, `HOP` and `CUMULATE`: the windows that contain a time.
 
+use super::zone::Zone;
 use crate::changes::Changes;
-use crate::zone::Zone;
 use arrow::array::{ArrayRef, Int64Array};
 use arrow::compute::cast;
 use arrow::datatypes::{FieldRef, SchemaRef};

@@ -1,12 +1,12 @@
 //! `FOR SYSTEM_TIME AS OF`: pairs each left row with one version of the right row that has its key.
 
+use super::pairs::{JoinShape, Pairs, pair};
 use crate::changes::Changes;
 use crate::encoding::{Reader, bounded, digest, put_bytes, sortable};
 use crate::operator::{Context, Stateful};
-use crate::pairs::{JoinShape, Pairs, pair};
 use crate::state::{Entry, Space, State, after};
+use crate::time::zone::Zone;
 use crate::timers::Timers;
-use crate::zone::Zone;
 use crate::{END, START};
 use datafusion_common::Result;
 use std::collections::BTreeMap;

@@ -6,7 +6,7 @@
 //! A writer may know nothing about the column that its reader takes for the event time. The reader then proposes its own
 //! watermark, which holds once the writer has processed all input that existed at the time of the proposal.
 
-use crate::watermarks::Lane;
+use super::watermarks::Lane;
 use crate::{END, START};
 use base::planted;
 

@@ -1,6 +1,6 @@
 //! The time by which an operator's timers fire.
 
-use crate::zone::Zone;
+use super::zone::Zone;
 use crate::{END, START};
 
 /// By default, it is the watermark of the dataflow.

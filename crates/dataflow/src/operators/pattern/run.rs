@@ -1,7 +1,7 @@
 //! A partial or complete match. It keeps no rows, only one register for each value that the query navigates to.
 
-use crate::accumulator::Accumulator;
 use crate::encoding::{Reader, put_bytes, put_int};
+use crate::operators::accumulator::Accumulator;
 use datafusion_common::Result;
 use std::collections::VecDeque;
 use std::rc::Rc;

@@ -3,8 +3,8 @@
 //! Rows wait in timers. Each row of a frame is an entry of the state, and each timer changes one, so memory does not grow
 //! with the size of a frame. Without calls, the operator only sorts.
 
-use crate::accumulator::{Accumulator, Aggregator, Function, Occurrences};
-use crate::aggregate::Call;
+use super::accumulator::{Accumulator, Aggregator, Function, Occurrences};
+use super::aggregate::Call;
 use crate::changes::Changes;
 use crate::encoding::{Codec, Reader, bounded, damaged, ordered, put_bytes, put_int, sortable};
 use crate::operator::{Context, Stateful};
