@@ -65,9 +65,9 @@ pub(super) struct Comparison<'a> {
     work: usize,
 }
 
-/// A place below the two schemas that are compared, as Confluent writes it.
+/// One step of the path into the two schemas that are compared, as Confluent writes it.
 #[derive(Clone, Copy)]
-pub(super) enum Place<'a> {
+pub(super) enum PathSegment<'a> {
     Here,
     Keyword(&'static str),
     Member(&'static str, &'a str),
@@ -76,9 +76,9 @@ pub(super) enum Place<'a> {
 
 pub(super) enum Finding<'a> {
     /// An incompatible change.
-    Change(Place<'a>, &'static str),
+    Change(PathSegment<'a>, &'static str),
     /// The differences of another pair, if it has any.
-    Pair(Place<'a>, usize),
+    Pair(PathSegment<'a>, usize),
 }
 
 impl<'a> Comparison<'a> {
@@ -176,7 +176,7 @@ impl<'a> Comparison<'a> {
             return found;
         }
         let mut change = |keyword: &'static str, kind: &'static str| {
-            found.push(Finding::Change(Place::Keyword(keyword), kind))
+            found.push(Finding::Change(PathSegment::Keyword(keyword), kind))
         };
         match shapes {
             (Shape::Never, _) | (_, Shape::Any) => {}
@@ -197,7 +197,7 @@ impl<'a> Comparison<'a> {
             (Shape::Number { limits: old, integer: was }, Shape::Number { limits: new, integer: is }) => {
                 super::limits::number(old, new, &mut change);
                 if is && !was {
-                    found.push(Finding::Change(Place::Here, "TYPE_NARROWED"));
+                    found.push(Finding::Change(PathSegment::Here, "TYPE_NARROWED"));
                 }
             }
             (Shape::Object(old), Shape::Object(new)) => super::members::object(self, old, new, &mut found),
@@ -206,14 +206,14 @@ impl<'a> Comparison<'a> {
                 let reversed = !self.pairs[pair].reversed;
                 let inner = self.pair(new, old, reversed);
                 if !self.is_compatible(inner) {
-                    found.push(Finding::Change(Place::Keyword("not"), "NOT_TYPE_EXTENDED"));
+                    found.push(Finding::Change(PathSegment::Keyword("not"), "NOT_TYPE_EXTENDED"));
                 }
             }
             (Shape::Combined(old, writers), Shape::Combined(new, readers)) => {
                 self.combined((old, &writers), (new, &readers), &mut found);
             }
             _ if writers[writer.rule].is_connect_bytes && readers[reader.rule].is_connect_bytes => {}
-            _ => found.push(Finding::Change(Place::Here, "TYPE_CHANGED")),
+            _ => found.push(Finding::Change(PathSegment::Here, "TYPE_CHANGED")),
         }
         found
     }
@@ -239,7 +239,7 @@ impl<'a> Comparison<'a> {
         new: (Criterion, &[View]),
         found: &mut Vec<Finding<'a>>,
     ) {
-        let mut change = |kind| found.push(Finding::Change(Place::Here, kind));
+        let mut change = |kind| found.push(Finding::Change(PathSegment::Here, kind));
         let ((old, writers), (new, readers)) = (old, new);
         let wider = old == new
             || new == Criterion::Any
@@ -341,7 +341,7 @@ impl<'a> Comparison<'a> {
     }
 }
 
-impl Place<'_> {
+impl PathSegment<'_> {
     fn below(self, path: &str) -> String {
         let join = |below: &str| if path.is_empty() { below.to_owned() } else { format!("{path}/{below}") };
         match self {

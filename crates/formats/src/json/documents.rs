@@ -19,7 +19,7 @@ pub(super) enum Draft {
 
 /// A schema inside one of the documents.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Place<'a> {
+pub(super) struct Subschema<'a> {
     pub(super) value: &'a Value,
     /// The index of the resource that contains it. Relative references start from that one's URI.
     resource: usize,
@@ -41,7 +41,7 @@ pub(super) struct Documents<'a> {
     resources: Vec<Resource<'a>>,
     uris: HashMap<String, usize>,
     /// The places of `$anchor` and its like, by resource and name.
-    anchors: HashMap<(usize, &'a str), Place<'a>>,
+    anchors: HashMap<(usize, &'a str), Subschema<'a>>,
 }
 
 /// Keywords whose value is a schema, a list of schemas, or either.
@@ -107,26 +107,26 @@ impl<'a> Documents<'a> {
         documents
     }
 
-    pub(super) fn root(&self) -> Place<'a> {
-        Place { value: self.resources[0].value, resource: 0 }
+    pub(super) fn root(&self) -> Subschema<'a> {
+        Subschema { value: self.resources[0].value, resource: 0 }
     }
 
-    pub(super) fn draft(&self, place: Place<'_>) -> Draft {
+    pub(super) fn draft(&self, place: Subschema<'_>) -> Draft {
         self.resources[place.resource].draft
     }
 
     /// A schema that is written inside another one.
-    pub(super) fn inside(&self, parent: Place<'_>, value: &'a Value) -> Place<'a> {
+    pub(super) fn inside(&self, parent: Subschema<'_>, value: &'a Value) -> Subschema<'a> {
         let resource = &self.resources[parent.resource];
         let named =
             resource.draft.id(value).and_then(|id| self.uris.get(without_fragment(&join(&resource.uri, id))));
         // The same URI elsewhere does not make this the other schema.
         let own = named.copied().filter(|&index| std::ptr::eq(self.resources[index].value, value));
-        Place { value, resource: own.unwrap_or(parent.resource) }
+        Subschema { value, resource: own.unwrap_or(parent.resource) }
     }
 
     /// The schema that `reference` names.
-    pub(super) fn find(&self, from: Place<'a>, reference: &str) -> Result<Place<'a>, SchemaError> {
+    pub(super) fn find(&self, from: Subschema<'a>, reference: &str) -> Result<Subschema<'a>, SchemaError> {
         let (name, fragment) = reference.split_once('#').unwrap_or((reference, ""));
         let resource = if name.is_empty() {
             from.resource
@@ -135,7 +135,7 @@ impl<'a> Documents<'a> {
             match self.uris.get(&uri).or_else(|| self.uris.get(name)) {
                 Some(&resource) => resource,
                 None if uri.contains("://json-schema.org/") => {
-                    return Ok(Place { value: &METASCHEMA, resource: from.resource });
+                    return Ok(Subschema { value: &METASCHEMA, resource: from.resource });
                 }
                 None => {
                     return Err(SchemaError::new(format!(
@@ -160,7 +160,11 @@ impl<'a> Documents<'a> {
 
     /// For `$dynamicRef` and `$recursiveRef`: where the root schema has the same dynamic anchor, its definition counts.
     /// Resources between the root and the reference are not looked at.
-    pub(super) fn find_dynamic(&self, from: Place<'a>, reference: &str) -> Result<Place<'a>, SchemaError> {
+    pub(super) fn find_dynamic(
+        &self,
+        from: Subschema<'a>,
+        reference: &str,
+    ) -> Result<Subschema<'a>, SchemaError> {
         let place = self.find(from, reference)?;
         if reference.contains("#/") {
             return Ok(place);
@@ -176,8 +180,8 @@ impl<'a> Documents<'a> {
         Ok(dynamic.unwrap_or(place))
     }
 
-    fn point(&self, resource: usize, pointer: &str) -> Option<Place<'a>> {
-        let mut place = Place { value: self.resources[resource].value, resource };
+    fn point(&self, resource: usize, pointer: &str) -> Option<Subschema<'a>> {
+        let mut place = Subschema { value: self.resources[resource].value, resource };
         for segment in pointer.split('/').skip(1) {
             let segment = segment.replace("~1", "/").replace("~0", "~");
             let value = match place.value {
@@ -197,7 +201,7 @@ impl<'a> Documents<'a> {
         let own = draft.id(value).map(|id| without_fragment(&join(uri, id)).to_owned());
         let index = self.push(own.unwrap_or_else(|| uri.to_owned()), value, draft, None);
         self.uris.entry(uri.to_owned()).or_insert(index);
-        self.index(Place { value, resource: index });
+        self.index(Subschema { value, resource: index });
         index
     }
 
@@ -209,7 +213,7 @@ impl<'a> Documents<'a> {
     }
 
     /// Notes the names of a schema and of those inside it. The depth is that of the text, which is bounded.
-    fn index(&mut self, place: Place<'a>) {
+    fn index(&mut self, place: Subschema<'a>) {
         let Value::Object(members) = place.value else { return };
         for name in ["$anchor", "$dynamicAnchor"] {
             if let Some(anchor) = members.get(name).and_then(Value::as_str) {
@@ -233,7 +237,7 @@ impl<'a> Documents<'a> {
         }
     }
 
-    fn index_inside(&mut self, parent: Place<'a>, value: &'a Value) {
+    fn index_inside(&mut self, parent: Subschema<'a>, value: &'a Value) {
         let Resource { uri, draft, document, .. } = &self.resources[parent.resource];
         let own = draft.id(value).filter(|id| !id.starts_with('#'));
         let resource = match own.map(|id| without_fragment(&join(uri, id)).to_owned()) {
@@ -243,7 +247,7 @@ impl<'a> Documents<'a> {
             }
             None => parent.resource,
         };
-        self.index(Place { value, resource });
+        self.index(Subschema { value, resource });
     }
 }
 

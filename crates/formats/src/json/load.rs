@@ -7,7 +7,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use serde_json::{Map, Value};
 
 use super::decimal::Decimal;
-use super::documents::{Documents, Draft, Place};
+use super::documents::{Documents, Draft, Subschema};
 use super::format::Format;
 use super::pattern::Pattern;
 use super::rules::{Array, Id, Number, Object, Options, Rule, Text, Type, Types};
@@ -26,7 +26,7 @@ pub(super) fn load(
     let root = documents.root();
     let mut loader = Loader { documents, rules: Vec::new(), places: Vec::new(), known: HashMap::new(), all };
     loader.rule_of(root);
-    let located = |place: Place<'_>, message: &str| {
+    let located = |place: Subschema<'_>, message: &str| {
         let documents = std::iter::once(schema).chain(references.iter().map(|(_, value)| value));
         let path = documents.filter_map(|document| path_to(document, place.value)).next().unwrap_or_default();
         SchemaError::new(format!("#{path}: {message}"))
@@ -51,7 +51,7 @@ struct Loader<'a> {
     documents: Documents<'a>,
     rules: Vec<Rule>,
     /// Where each rule is written.
-    places: Vec<Place<'a>>,
+    places: Vec<Subschema<'a>>,
     /// The rules by the address of their text.
     known: HashMap<*const Value, Id>,
     all: bool,
@@ -59,7 +59,7 @@ struct Loader<'a> {
 
 impl<'a> Loader<'a> {
     /// The index of a rule that is loaded now or later.
-    fn rule_of(&mut self, place: Place<'a>) -> Id {
+    fn rule_of(&mut self, place: Subschema<'a>) -> Id {
         let next = self.rules.len();
         let id = *self.known.entry(std::ptr::from_ref(place.value)).or_insert(next);
         if id == next {
@@ -69,7 +69,7 @@ impl<'a> Loader<'a> {
         id
     }
 
-    fn rule(&mut self, place: Place<'a>) -> Result<Rule, SchemaError> {
+    fn rule(&mut self, place: Subschema<'a>) -> Result<Rule, SchemaError> {
         let members = match place.value {
             Value::Object(members) => members,
             Value::Bool(anything) => return Ok(Rule { never: !anything, ..Rule::default() }),
@@ -85,7 +85,7 @@ impl<'a> Loader<'a> {
 /// The schema that is being loaded.
 struct Schema<'l, 'a> {
     loader: &'l mut Loader<'a>,
-    place: Place<'a>,
+    place: Subschema<'a>,
     members: &'a Map<String, Value>,
     draft: Draft,
 }

@@ -1,7 +1,7 @@
 //! Compares objects and arrays. What may be added and removed depends on their content model: an *open* one allows all
 //! other members, a *closed* one none, and a *partly open* one those that fit a schema.
 
-use super::compare::{Comparison, Finding, Place};
+use super::compare::{Comparison, Finding, PathSegment};
 use super::limits::{least, most};
 use super::rules::{Array, Id, Object, Rule};
 use super::shape::View;
@@ -47,7 +47,10 @@ pub(super) fn object<'a>(
             (member.schema, member.required, now.schema, now.required)
             && !readers[schema].has_default
         {
-            found.push(Finding::Change(Place::Member("required", &member.name), "REQUIRED_ATTRIBUTE_ADDED"));
+            found.push(Finding::Change(
+                PathSegment::Member("required", &member.name),
+                "REQUIRED_ATTRIBUTE_ADDED",
+            ));
         }
     }
     properties(comparison, old, new, found);
@@ -58,7 +61,7 @@ pub(super) fn object<'a>(
     let rest = (old.unevaluated, new.unevaluated);
     let names = ["UNEVALUATED_PROPERTIES_REMOVED", "UNEVALUATED_PROPERTIES_NARROWED"];
     others(comparison, "unevaluatedProperties", rest, names, found);
-    let mut change = |keyword, kind| found.push(Finding::Change(Place::Keyword(keyword), kind));
+    let mut change = |keyword, kind| found.push(Finding::Change(PathSegment::Keyword(keyword), kind));
     let names = ["MAX_PROPERTIES_ADDED", "MAX_PROPERTIES_DECREASED"];
     most("maxProperties", (old.max_properties, new.max_properties), names, &mut change);
     let names = ["MIN_PROPERTIES_ADDED", "MIN_PROPERTIES_INCREASED"];
@@ -77,7 +80,7 @@ fn properties<'a>(
         if comparison.is_exhausted_by(1 + new.patterns.len()) {
             return;
         }
-        let place = Place::Member("properties", &member.name);
+        let place = PathSegment::Member("properties", &member.name);
         match new.get(&member.name).and_then(|member| member.schema) {
             Some(now) => found.push(Finding::Pair(place, comparison.inner(View::of(schema), View::of(now)))),
             None => removed(comparison, place, schema, new.model(&member.name, readers), &PROPERTY, found),
@@ -91,7 +94,7 @@ fn properties<'a>(
         if comparison.is_exhausted_by(1 + old.patterns.len()) {
             return;
         }
-        let place = Place::Member("properties", &member.name);
+        let place = PathSegment::Member("properties", &member.name);
         let required = member.required.is_some();
         let has_default = readers[schema].has_default;
         let model = old.model(&member.name, writers);
@@ -116,7 +119,7 @@ fn properties<'a>(
 /// A member that only the writer names.
 fn removed<'a>(
     comparison: &mut Comparison<'a>,
-    place: Place<'a>,
+    place: PathSegment<'a>,
     schema: Id,
     model: Model,
     names: &Names,
@@ -140,7 +143,7 @@ fn removed<'a>(
 /// A member that only the reader names, if the writer's model is not open.
 fn added<'a>(
     comparison: &mut Comparison<'a>,
-    place: Place<'a>,
+    place: PathSegment<'a>,
     schema: Id,
     model: &Model,
     names: &Names,
@@ -167,7 +170,7 @@ fn dependencies<'a>(
         return;
     }
     for (name, required) in &new.dependent_required {
-        let place = Place::Member("dependencies", name);
+        let place = PathSegment::Member("dependencies", name);
         match old.dependent_required.iter().find(|(old, _)| old == name) {
             None => found.push(Finding::Change(place, "DEPENDENCY_ARRAY_ADDED")),
             Some((_, old)) if required.is_subset(old) => {}
@@ -178,7 +181,7 @@ fn dependencies<'a>(
         }
     }
     for (name, schema) in &new.dependent_schemas {
-        let place = Place::Member("dependencies", name);
+        let place = PathSegment::Member("dependencies", name);
         match old.dependent_schemas.iter().find(|(old, _)| old == name) {
             None => found.push(Finding::Change(place, "DEPENDENCY_SCHEMA_ADDED")),
             Some((_, old)) => {
@@ -197,7 +200,7 @@ fn others<'a>(
     found: Findings<'_, 'a>,
 ) {
     let (writers, readers) = comparison.sides();
-    let place = Place::Keyword(keyword);
+    let place = PathSegment::Keyword(keyword);
     match (old, new) {
         (_, None) => {}
         (Some(old), Some(_)) if writers[old].never => {}
@@ -219,14 +222,16 @@ pub(super) fn array<'a>(
     let (writers, readers) = comparison.sides();
     match (old.items, new.items) {
         (_, None) => {}
-        (None, Some(_)) => found.push(Finding::Change(Place::Keyword("items"), "SCHEMA_ADDED")),
+        (None, Some(_)) => found.push(Finding::Change(PathSegment::Keyword("items"), "SCHEMA_ADDED")),
         (Some(old), Some(new)) => {
-            found
-                .push(Finding::Pair(Place::Keyword("items"), comparison.inner(View::of(old), View::of(new))));
+            found.push(Finding::Pair(
+                PathSegment::Keyword("items"),
+                comparison.inner(View::of(old), View::of(new)),
+            ));
         }
     }
     for index in 0..old.prefix.len().max(new.prefix.len()) {
-        let place = Place::Item(index);
+        let place = PathSegment::Item(index);
         match (old.prefix.get(index), new.prefix.get(index)) {
             (Some(old), Some(new)) => {
                 found.push(Finding::Pair(place, comparison.inner(View::of(*old), View::of(*new))));
@@ -246,7 +251,7 @@ pub(super) fn array<'a>(
     others(comparison, "additionalItems", (old.additional, new.additional), names, found);
     let names = ["UNEVALUATED_ITEMS_REMOVED", "UNEVALUATED_ITEMS_NARROWED"];
     others(comparison, "unevaluatedItems", (old.unevaluated, new.unevaluated), names, found);
-    let mut change = |keyword, kind| found.push(Finding::Change(Place::Keyword(keyword), kind));
+    let mut change = |keyword, kind| found.push(Finding::Change(PathSegment::Keyword(keyword), kind));
     most("maxItems", (old.max_items, new.max_items), ["MAX_ITEMS_ADDED", "MAX_ITEMS_DECREASED"], &mut change);
     least(
         "minItems",

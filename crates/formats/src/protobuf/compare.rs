@@ -23,7 +23,8 @@ pub(super) fn differences(reader: Side<'_, '_>, writer: Side<'_, '_>, order: Rea
         compared: HashMap::new(),
         later: Vec::new(),
     };
-    let place = Place { path: "", reader: reader.file.scope(), writer: writer.file.scope(), depth: 0 };
+    let place =
+        ComparisonScope { path: "", reader: reader.file.scope(), writer: writer.file.scope(), depth: 0 };
     if reader.file.package != writer.file.package {
         comparison.report(place, Change::Package);
     }
@@ -110,14 +111,14 @@ impl Change {
 
 /// Where the comparison is: the path that differences name, and the scope in which each schema's names are resolved.
 #[derive(Clone, Copy)]
-struct Place<'p> {
+struct ComparisonScope<'p> {
     path: &'p str,
     reader: &'p str,
     writer: &'p str,
     depth: usize,
 }
 
-impl Place<'_> {
+impl ComparisonScope<'_> {
     fn inner(&self, name: &str) -> String {
         if self.path.is_empty() { name.to_owned() } else { format!("{}/{name}", self.path) }
     }
@@ -169,20 +170,20 @@ struct Member<'a> {
 type Members<'a> = BTreeMap<i32, Member<'a>>;
 
 impl<'a, 'b> Comparison<'_, 'a, 'b> {
-    fn report(&mut self, place: Place<'_>, change: Change) {
+    fn report(&mut self, place: ComparisonScope<'_>, change: Change) {
         let (reader, writer) = self.order.names();
         let description = change.describe(&format!("#/{}", place.path), reader, writer);
         self.found.push(Difference { kind: change.name(), description, info: String::new() });
     }
 
-    fn messages(&mut self, place: Place<'_>, reader: &'a [Message], writer: &'b [Message]) {
+    fn messages(&mut self, place: ComparisonScope<'_>, reader: &'a [Message], writer: &'b [Message]) {
         let readers: HashMap<&str, &Message> =
             reader.iter().map(|message| (message.name.as_str(), message)).collect();
         for message in writer {
             let path = place.inner(&message.name);
             let scopes = [place.reader, place.writer].map(|scope| join(scope, &message.name));
             let [reader, writer] = &scopes;
-            let inner = Place { path: &path, reader, writer, depth: place.depth + 1 };
+            let inner = ComparisonScope { path: &path, reader, writer, depth: place.depth + 1 };
             match readers.get(message.name.as_str()) {
                 Some(reader) => self.message(inner, reader, message),
                 None if message.map_entry() => {}
@@ -191,7 +192,7 @@ impl<'a, 'b> Comparison<'_, 'a, 'b> {
         }
     }
 
-    fn message(&mut self, place: Place<'_>, reader: &'a Message, writer: &'b Message) {
+    fn message(&mut self, place: ComparisonScope<'_>, reader: &'a Message, writer: &'b Message) {
         let (new, old) = (members(reader), members(writer));
         self.oneofs(place, reader, &old);
         let gone = gone(reader, writer, &new);
@@ -202,7 +203,7 @@ impl<'a, 'b> Comparison<'_, 'a, 'b> {
                 Some(oneof) => place.inner(&format!("{}/{number}", oneof.name)),
                 None => place.inner(&number.to_string()),
             };
-            let place = Place { path: &path, ..place };
+            let place = ComparisonScope { path: &path, ..place };
             match (new_member, old_member) {
                 (Some(new), Some(old)) => {
                     let labels = [new, old].map(|member| member.field.label);
@@ -220,7 +221,7 @@ impl<'a, 'b> Comparison<'_, 'a, 'b> {
     }
 
     /// Fields that could be set together before must not exclude each other now.
-    fn oneofs(&mut self, place: Place<'_>, reader: &Message, old: &Members<'_>) {
+    fn oneofs(&mut self, place: ComparisonScope<'_>, reader: &Message, old: &Members<'_>) {
         for oneof in &reader.oneofs {
             let members = oneof.fields.iter().filter_map(|field| old.get(&field.number));
             let single = members.clone().filter(|member| member.oneof.is_none()).count();
@@ -228,12 +229,18 @@ impl<'a, 'b> Comparison<'_, 'a, 'b> {
                 members.filter_map(|member| member.oneof.map(|oneof| oneof.name.as_str())).collect();
             if single + grouped.len() > 1 {
                 let change = if single > 1 { Change::MovedToOneof } else { Change::MovedToExistingOneof };
-                self.report(Place { path: &place.inner(&oneof.name), ..place }, change);
+                self.report(ComparisonScope { path: &place.inner(&oneof.name), ..place }, change);
             }
         }
     }
 
-    fn types(&mut self, place: Place<'_>, labels: [Option<Label>; 2], reader: &Type, writer: &Type) {
+    fn types(
+        &mut self,
+        place: ComparisonScope<'_>,
+        labels: [Option<Label>; 2],
+        reader: &Type,
+        writer: &Type,
+    ) {
         match (meaning(self.reader, place.reader, reader), meaning(self.writer, place.writer, writer)) {
             (Meaning::Scalar(reader), Meaning::Scalar(writer)) => {
                 if reader != writer {
@@ -245,7 +252,7 @@ impl<'a, 'b> Comparison<'_, 'a, 'b> {
                 }
             }
             (Meaning::Map(reader, reader_scope), Meaning::Map(writer, writer_scope)) => {
-                let place = Place { reader: &reader_scope, writer: &writer_scope, ..place };
+                let place = ComparisonScope { reader: &reader_scope, writer: &writer_scope, ..place };
                 for (reader, writer) in reader.iter().zip(&writer) {
                     self.types(place, [None; 2], reader, writer);
                 }
@@ -259,7 +266,7 @@ impl<'a, 'b> Comparison<'_, 'a, 'b> {
     }
 
     /// Messages of the two schemas themselves are compared in any case, so that only those of references are left.
-    fn named(&mut self, place: Place<'_>, reader: Named<'a>, writer: Named<'b>) {
+    fn named(&mut self, place: ComparisonScope<'_>, reader: Named<'a>, writer: Named<'b>) {
         let same = local_name(&reader) == local_name(&writer);
         let origins = (reader.1.origin, writer.1.origin);
         let done = matches!(origins, (Origin::Own, Origin::Own) | (Origin::Builtin, Origin::Builtin));
@@ -282,7 +289,7 @@ impl<'a, 'b> Comparison<'_, 'a, 'b> {
         self.compared.insert(key.clone(), true);
         let before = self.found.len();
         let path = local_name(&writer).replace('.', "/");
-        self.message(Place { path: &path, reader: &reader.0, writer: &writer.0, depth }, new, old);
+        self.message(ComparisonScope { path: &path, reader: &reader.0, writer: &writer.0, depth }, new, old);
         let compatible = self.found.len() == before;
         self.compared.insert(key, compatible);
         compatible

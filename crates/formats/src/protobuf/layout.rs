@@ -284,7 +284,7 @@ struct Compiler<'t, 'a> {
 
 /// Where a field is declared.
 #[derive(Clone, Copy)]
-struct Place<'s> {
+struct FieldScope<'s> {
     scope: &'s str,
     proto3: bool,
     oneof: Option<usize>,
@@ -301,7 +301,7 @@ impl<'t, 'a> Compiler<'t, 'a> {
             match definition.what {
                 What::Message(declared) => self.message(&mut message, declared, definition.proto3),
                 What::Group(declared) => {
-                    let place = Place { scope: &message.name, proto3: definition.proto3, oneof: None };
+                    let place = FieldScope { scope: &message.name, proto3: definition.proto3, oneof: None };
                     let fields = declared.fields.iter().map(|field| self.field(place, field));
                     message.fields = fields.collect();
                 }
@@ -335,15 +335,15 @@ impl<'t, 'a> Compiler<'t, 'a> {
 
     fn message(&mut self, message: &mut MessageType, declared: &'a Message, proto3: bool) {
         let name = message.name.clone();
-        let place = Place { scope: &name, proto3, oneof: None };
+        let place = FieldScope { scope: &name, proto3, oneof: None };
         for (oneof, field) in declared.members() {
-            message.fields.push(self.field(Place { oneof, ..place }, field));
+            message.fields.push(self.field(FieldScope { oneof, ..place }, field));
         }
         for group in &declared.groups {
             message.fields.extend(self.group(place, group));
         }
         for (oneof, declared) in declared.oneofs.iter().enumerate() {
-            let place = Place { oneof: Some(oneof), ..place };
+            let place = FieldScope { oneof: Some(oneof), ..place };
             message.fields.extend(declared.groups.iter().filter_map(|group| self.group(place, group)));
         }
         for extension in self.types.extensions_of(&name) {
@@ -354,7 +354,7 @@ impl<'t, 'a> Compiler<'t, 'a> {
         message.entry = declared.map_entry();
     }
 
-    fn field(&mut self, place: Place<'_>, field: &Field) -> FieldType {
+    fn field(&mut self, place: FieldScope<'_>, field: &Field) -> FieldType {
         let kind = match &field.of {
             Type::Named(name) => self.kind(place, name),
             Type::Map(key, value) => Kind::Message(self.entry(place, &field.name, [key, value])),
@@ -377,7 +377,7 @@ impl<'t, 'a> Compiler<'t, 'a> {
         }
     }
 
-    fn kind(&mut self, place: Place<'_>, name: &str) -> Kind {
+    fn kind(&mut self, place: FieldScope<'_>, name: &str) -> Kind {
         if let Some(kind) = Kind::scalar(name, place.proto3) {
             return kind;
         }
@@ -402,7 +402,7 @@ impl<'t, 'a> Compiler<'t, 'a> {
     }
 
     /// The message that `map<…>` stands for.
-    fn entry(&mut self, place: Place<'_>, field: &str, of: [&String; 2]) -> u32 {
+    fn entry(&mut self, place: FieldScope<'_>, field: &str, of: [&String; 2]) -> u32 {
         let kinds = of.map(|name| self.kind(place, name));
         let fields = (1..).zip(["key", "value"]).zip(kinds).map(|((number, name), kind)| FieldType {
             name: name.to_owned(),
@@ -421,7 +421,7 @@ impl<'t, 'a> Compiler<'t, 'a> {
         self.push(entry)
     }
 
-    fn group(&mut self, place: Place<'_>, group: &'a Group) -> Option<FieldType> {
+    fn group(&mut self, place: FieldScope<'_>, group: &'a Group) -> Option<FieldType> {
         let id = self.named(join(place.scope, &group.name))?;
         let name = group.name.to_lowercase();
         Some(FieldType {
@@ -440,7 +440,7 @@ impl<'t, 'a> Compiler<'t, 'a> {
     fn extension(&mut self, full: &str) -> Option<FieldType> {
         let extension = self.types.extension(full)?;
         let scope = full.rsplit_once('.').map_or("", |(scope, _)| scope);
-        let field = self.field(Place { scope, proto3: extension.proto3, oneof: None }, extension.field);
+        let field = self.field(FieldScope { scope, proto3: extension.proto3, oneof: None }, extension.field);
         let name = format!("[{full}]");
         Some(FieldType { json: name.clone(), name, explicit: true, ..field })
     }

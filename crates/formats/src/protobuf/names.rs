@@ -76,12 +76,12 @@ impl<'a> Types<'a> {
     }
 
     fn add(&mut self, file: &'a File, origin: Origin) {
-        let place = Place { package: file.scope(), proto3: file.proto3(), origin };
+        let place = FileScope { package: file.scope(), proto3: file.proto3(), origin };
         self.scope(place, file.scope(), &file.messages, &file.enums);
         self.extends(place, file.scope(), &file.extends);
     }
 
-    fn scope(&mut self, place: Place<'a>, scope: &str, messages: &'a [Message], enums: &'a [Enum]) {
+    fn scope(&mut self, place: FileScope<'a>, scope: &str, messages: &'a [Message], enums: &'a [Enum]) {
         for enumeration in enums {
             self.define(place, join(scope, &enumeration.name), What::Enum(enumeration));
         }
@@ -97,8 +97,8 @@ impl<'a> Types<'a> {
     }
 
     /// Clients also send the files that need no reference, in the versions that they have. Ours are at least as new.
-    fn define(&mut self, place: Place<'a>, name: String, what: What<'a>) {
-        let Place { package, proto3, origin } = place;
+    fn define(&mut self, place: FileScope<'a>, name: String, what: What<'a>) {
+        let FileScope { package, proto3, origin } = place;
         let ours = self.builtin.is_some_and(|types| types.definitions.contains_key(&name));
         if origin == Origin::Reference && ours {
             return;
@@ -106,7 +106,7 @@ impl<'a> Types<'a> {
         self.definitions.insert(name, Definition { what, package, proto3, origin });
     }
 
-    fn extends(&mut self, place: Place<'a>, scope: &str, extends: &'a [Extend]) {
+    fn extends(&mut self, place: FileScope<'a>, scope: &str, extends: &'a [Extend]) {
         for field in extends.iter().flat_map(|extend| &extend.fields) {
             self.extensions.insert(join(scope, &field.name), Extension { field, proto3: place.proto3 });
         }
@@ -163,9 +163,9 @@ impl<'a> Types<'a> {
     }
 }
 
-/// What all types of a file have in common.
+/// The properties that all types of a file share.
 #[derive(Clone, Copy)]
-struct Place<'a> {
+struct FileScope<'a> {
     package: &'a str,
     proto3: bool,
     origin: Origin,
