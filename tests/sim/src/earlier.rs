@@ -164,7 +164,9 @@ fn remember(line: &str, history: &mut History) -> Option<Result<(), String>> {
     let partition = |name: &str| Some((name.to_owned(), i32::try_from(number(2)?).ok()?));
     match *words.first()? {
         "ended" => (0..number(2)?).for_each(|_| history.incarnations.end(words[1])),
-        "topic" => crate::admin::was_created(words.get(1)?, i32::try_from(number(2)?).ok()?, history),
+        "topic" => {
+            crate::clients::admin::was_created(words.get(1)?, i32::try_from(number(2)?).ok()?, history)
+        }
         "id" => _ = history.is_life(words.get(1)?, id_of(words.get(2)?)?),
         "sent" => history.sent(&partition(words[1])?, words.get(3)?.parse().ok()?),
         "record" => {
@@ -209,7 +211,7 @@ mod tests {
         put(&disk, "a-0/", &[]).unwrap();
         put(&disk, "a-0/log", b"bytes").unwrap();
         put(&disk, "empty", b"").unwrap();
-        crate::admin::was_created("t1-0", 1, &mut history);
+        crate::clients::admin::was_created("t1-0", 1, &mut history);
         let partition = ("t1-0".to_owned(), 0);
         history.sent(&partition, 7);
         history.sent(&partition, 8);

@@ -4,27 +4,23 @@
 //! It links the node as it is (`broker` and below) and never the server or its runtime.
 #![forbid(unsafe_code)]
 
-mod admin;
-mod client;
+mod clients;
 mod earlier;
-mod group;
 mod history;
 #[cfg(test)]
 mod jobs;
 mod logs;
 mod node;
-mod operator;
-mod promises;
 mod report;
 pub mod scale;
+mod scenario;
 pub mod script;
-mod share;
 mod trace;
-mod txn;
 mod world;
 
 pub use report::{CLUSTER_MARKS, Ends, FAULTS, MARKS, NOT_DEMANDED, OUTAGES, Report};
+pub use scenario::omissions::Omissions;
+pub use scenario::options::Options;
 pub use world::{
-    Cluster, ConnectError, LastingFault, Omissions, Options, Outcome, Process, nodes_of, run, run_disaster,
-    run_lasting,
+    Cluster, ConnectError, LastingFault, Outcome, Process, nodes_of, run, run_disaster, run_lasting,
 };

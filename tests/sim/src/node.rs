@@ -1,8 +1,8 @@
 //! One simulated node: the real owners over a simulated disk, with jobs that take time.
 
-use crate::world::Options;
-use crate::world::layout::Layout;
-use crate::world::swarm::Swarm;
+use crate::scenario::layout::Layout;
+use crate::scenario::options::Options;
+use crate::scenario::swarm::Swarm;
 use base::{Instant, Now, Rng, Span, plant};
 use broker::{Boot, Booted, Effects, Founding, Input, Job, JobDone, OpenedDirectory, Owner};
 use cluster::Endpoint;
@@ -375,7 +375,7 @@ fn settings(index: usize, layout: &Layout, swarm: &Swarm, (options, rng): (&Opti
     if options.has_tier {
         settings.extend(tier_settings(&mut rng.fork(5)));
     }
-    settings.extend(crate::world::outsider::settings(options.seed));
+    settings.extend(crate::scenario::authorizer::settings(options.seed));
     if options.seed >= SEEDS_FROM && options.seed.is_multiple_of(3) {
         settings.extend([
             set("ottla.scrub.bytes.per.second", rng.fork(2).between(20_000, 2_000_000).to_string()),

@@ -1,7 +1,7 @@
 //! What happened in a run, for the table at the end.
 
-use crate::txn::Transactions;
-use crate::txn::checker::Outcome;
+use crate::history::transactions::Transactions;
+use crate::history::transactions::checker::Outcome;
 use std::collections::BTreeMap;
 
 /// The kinds of fault; a campaign in which one never happened is red.

@@ -3,7 +3,8 @@
 use super::network::{Direction, Piece};
 use super::queue::Event;
 use super::{Span, World};
-use crate::client::{Client, describe};
+use crate::clients::client::Client;
+use crate::clients::frames::describe;
 use crate::history::History;
 use broker::{ConnId, EncodedFrame, Fragment};
 use bytes::{Bytes, BytesMut};

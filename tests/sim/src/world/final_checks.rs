@@ -1,8 +1,8 @@
 //! The end of a run: without further faults the cluster must become stable, and all guarantees are checked.
 
 use super::{Span, World};
-use crate::client::Client;
-use crate::group::Participant;
+use crate::clients::client::Client;
+use crate::clients::group::Participant;
 use crate::history::Partition;
 
 impl World {

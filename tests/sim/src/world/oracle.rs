@@ -2,7 +2,7 @@
 
 use super::World;
 use super::queue::OwnerId;
-use crate::client::Client;
+use crate::clients::client::Client;
 use crate::history::base_name;
 use crate::logs::{Contents, LogOnDisk, difference, read_logs};
 use crate::node::SimNode;

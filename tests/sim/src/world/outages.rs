@@ -4,50 +4,8 @@
 use super::network::Endpoint;
 use super::queue::Event;
 use super::{Span, World};
+use crate::scenario::swarm::Kind;
 use base::Instant;
-
-/// The kinds of outage.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
-    /// Several nodes crash, perhaps all.
-    CrashTogether,
-    /// Nothing gets from one node to another, nor back.
-    Cut,
-    /// Nothing gets from one node to another.
-    OneWayCut,
-    /// A node is disconnected from all others, and sometimes from the clients, too.
-    Isolation,
-    /// What gets from one node to another takes long.
-    SlowLink,
-    /// A process does nothing for a while.
-    Pause,
-    /// The controller's process ends.
-    ControllerKill,
-    /// One node after the other is stopped and started.
-    RollingRestart,
-    /// A node's disk is lost.
-    LostDisk,
-    /// A bit flips in the metadata that a node has on its disk: it does not start any more, and gets an empty one.
-    RottenMetadata,
-    /// Bits flip in what a node has of partitions.
-    Rot,
-}
-
-impl Kind {
-    pub(crate) const ALL: [Self; 11] = [
-        Self::CrashTogether,
-        Self::Cut,
-        Self::OneWayCut,
-        Self::Isolation,
-        Self::SlowLink,
-        Self::Pause,
-        Self::ControllerKill,
-        Self::RollingRestart,
-        Self::LostDisk,
-        Self::RottenMetadata,
-        Self::Rot,
-    ];
-}
 
 /// What ends later.
 #[derive(Clone, Debug)]

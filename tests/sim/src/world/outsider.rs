@@ -4,6 +4,7 @@
 
 use super::queue::Event;
 use super::{Span, World};
+use crate::scenario::authorizer::SEEDS_FROM;
 use base::{BrokerId, Rng, Uuid};
 use broker::{
     Caller, GatewayCall, GatewayError, GatewayMail, GatewayResponse, Input, Mail, Owner, Principal, Target,
@@ -24,8 +25,6 @@ use wire::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use wire::record::{BatchBuilder, BatchMeta, RecordFields};
 use wire::{Records, Request};
 
-/// Runs from this seed on have an authorizer. The seeds of planted bugs are below, and were recorded without.
-const SEEDS_FROM: u64 = 1_000;
 /// The name of the client.
 const OUTSIDER: &str = "outsider";
 /// The client that gets a right in the end.
@@ -34,18 +33,6 @@ const GUEST: &str = "guest";
 const TIMEOUT: Span = Span::from_secs(5);
 /// How long a change of rights may take until all nodes know it.
 const EFFECTIVE_AFTER: Span = Span::from_secs(1);
-
-/// The settings of a node in a run with this seed: all other clients may do everything.
-pub(crate) fn settings(seed: u64) -> Vec<(String, String)> {
-    if seed < SEEDS_FROM {
-        return Vec::new();
-    }
-    let set = |key: &str, value: &str| (key.to_owned(), value.to_owned());
-    vec![
-        set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
-        set("super.users", "User:ANONYMOUS"),
-    ]
-}
 
 /// The client, and what it should not have got.
 #[derive(Debug)]

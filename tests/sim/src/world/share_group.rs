@@ -1,9 +1,9 @@
 //! A share group among the other clients. Its queue has to drain once the faults have ended.
 
 use super::{Span, World};
-use crate::client::Client;
-use crate::share::checker::{Moment, Queue};
-use crate::share::{QueueClient, TOPIC};
+use crate::clients::client::Client;
+use crate::clients::share::{QueueClient, TOPIC};
+use crate::history::queue::{Moment, Queue};
 use base::Rng;
 
 impl World {

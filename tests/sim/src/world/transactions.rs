@@ -3,10 +3,10 @@
 use super::network::{Direction, Piece};
 use super::queue::Event;
 use super::{SLOW, Span, World};
-use crate::client::Client;
+use crate::clients::client::Client;
+use crate::clients::txn::Transactor;
 use crate::history::Partition;
-use crate::txn::Transactor;
-use crate::txn::checker::Findings;
+use crate::history::transactions::checker::Findings;
 use base::Rng;
 use broker::ConnId;
 use bytes::Bytes;

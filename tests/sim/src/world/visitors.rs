@@ -3,8 +3,9 @@
 
 use super::network::{Direction, Piece};
 use super::queue::Event;
-use super::{Options, Span, World};
+use super::{Span, World};
 use crate::node::index_of;
+use crate::scenario::options::Options;
 use base::Instant;
 use broker::{ConnId, GatewayCall, GatewayMail, Input, Mail, Owner, Shared, View};
 use bytes::Bytes;

@@ -27,7 +27,7 @@ const CYCLES: &[(&str, usize)] = &[
     ("replica", 11),
     ("seglog", 13),
     ("server", 4),
-    ("sim", 24),
+    ("sim", 3),
     ("sql", 2),
     ("worker", 2),
     ("xtask", 3),

@@ -3,7 +3,7 @@
 
 use super::ledger::{Values, values_of};
 use super::{Disaster, Span, text};
-use crate::client::{body, encode};
+use crate::clients::frames::{body, encode};
 use crate::history::Partition;
 use crate::world::network::{Direction, Piece};
 use base::BrokerId;

@@ -3,10 +3,11 @@
 
 use super::{Disaster, Span};
 use crate::node::{CLIENTS, VOTERS};
-use crate::world::layout::Layout;
+use crate::scenario::layout::Layout;
+use crate::scenario::options::Options;
 use crate::world::network::Endpoint;
 use crate::world::queue::Event;
-use crate::world::{Options, Outcome, World};
+use crate::world::{Outcome, World};
 use base::{BrokerId, Instant, Rng};
 use broker::health::Standing;
 use cluster::PartitionState;

@@ -11,8 +11,9 @@ mod repair;
 mod undelete;
 
 use super::queue::Event;
-use super::{Options, Outcome, Span, World};
+use super::{Outcome, Span, World};
 use crate::node::arm;
+use crate::scenario::options::Options;
 use base::Rng;
 use broker::StoppedMetadata;
 pub use lasting::{LastingFault, run_lasting};

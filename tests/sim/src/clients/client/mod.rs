@@ -2,30 +2,30 @@
 
 mod isolation;
 mod reader;
-mod route;
 mod writer;
 
+use super::frames::{body, encode, version};
+use crate::clients::route::Route;
 use reader::{ReadPosition, Reading};
-pub(crate) use route::Route;
 use writer::fresh_values;
 
-use crate::admin::Admin;
-use crate::group::Participant;
+use super::admin::Admin;
+use super::group::Participant;
+use super::operator::Operator;
+use super::share::QueueClient;
+use super::txn::Transactor;
+use crate::history::transactions::checker::Found;
 use crate::history::{History, Partition, base_name};
-use crate::operator::Operator;
-use crate::share::QueueClient;
-use crate::txn::Transactor;
-use crate::txn::checker::Found;
-use crate::world::layout::Layout;
+use crate::scenario::layout::Layout;
 use base::{Instant, Rng, Span, Timestamp, Uuid};
 use bytes::Bytes;
 use std::collections::BTreeMap;
+use wire::Request;
 use wire::fetch::FetchRequest;
 use wire::init_producer_id::InitProducerIdRequest;
 use wire::list_offsets::ListOffsetsRequest;
 use wire::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
 use wire::produce::ProduceRequest;
-use wire::{ApiKey, Message, Request, Str};
 
 /// What a client waits for.
 #[derive(Clone, Debug)]
@@ -80,18 +80,6 @@ pub(crate) struct Client {
     pub(crate) route: Route,
     /// Its rack, if it has one.
     rack: Option<String>,
-}
-
-/// The version of a request: one of those served, chosen at random.
-pub(crate) fn version<R: Request>(rng: &mut Rng, least: i16) -> i16 {
-    let (low, high) = (least.max(*R::VERSIONS.start()), *R::VERSIONS.end());
-    i16::try_from(rng.between(low.unsigned_abs().into(), high.unsigned_abs().into())).unwrap_or(high)
-}
-
-/// The same, of those that are not later than `most`.
-pub(crate) fn version_up_to<R: Request>(rng: &mut Rng, least: i16, most: i16) -> i16 {
-    let most = most.min(*R::VERSIONS.end());
-    i16::try_from(rng.between(least.unsigned_abs().into(), most.unsigned_abs().into())).unwrap_or(most)
 }
 
 impl Client {
@@ -465,33 +453,4 @@ impl Client {
         }
         self.route.look_up(reply, partition.1)
     }
-}
-
-/// A request as a frame without its size.
-pub(crate) fn encode<R: Request>(correlation: i32, version: i16, request: &R) -> Bytes {
-    let client: Str = "sim".into();
-    let encoded = wire::encode_request(correlation, Some(&client), version, request);
-    encoded.expect("the simulator sends what its version can say").bytes.slice(wire::frame::SIZE_BYTES..)
-}
-
-pub(crate) fn body<R: Request>(
-    reader: &mut wire::Reader,
-    correlation: i32,
-    version: i16,
-) -> Result<R::Response, String> {
-    let got = wire::decode_response_head(reader, R::KEY, version).map_err(|error| format!("{error:?}"))?;
-    if got != correlation {
-        return Err(format!("asked {correlation}, answered {got}: replies out of order"));
-    }
-    let response = R::Response::decode(reader, version);
-    response.map_err(|error| {
-        format!("a {} response of version {version} cannot be read: {error:?}", R::KEY.name())
-    })
-}
-
-/// Names what the frame of a request is, for the trace.
-pub(crate) fn describe(frame: &[u8]) -> String {
-    let key = frame.first_chunk::<2>().map(|key| i16::from_be_bytes(*key));
-    let name = key.and_then(|key| ApiKey::try_from(key).ok()).map_or("?", ApiKey::name);
-    format!("{name} ({} bytes)", frame.len())
 }

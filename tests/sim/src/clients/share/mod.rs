@@ -1,13 +1,13 @@
 //! The clients of a share group: a feeder, workers, and a reader of the dead letters.
 
-pub(crate) mod checker;
 mod feeder;
 mod worker;
 
-use crate::client::{Route, body, encode};
+use super::frames::{body, encode};
+use crate::clients::route::Route;
+use crate::history::queue::Queue;
 use base::{Rng, Uuid};
 use bytes::Bytes;
-use checker::Queue;
 use feeder::Feeder;
 use wire::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use wire::metadata::{MetadataRequest, MetadataRequestTopic};

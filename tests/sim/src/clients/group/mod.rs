@@ -3,8 +3,9 @@
 
 mod calls;
 
-use crate::client::{Route, body, encode, version};
-use crate::promises::{KnownOffset, NONE, Promises};
+use super::frames::{body, encode, version};
+use crate::clients::route::Route;
+use crate::history::promises::{KnownOffset, NONE, Promises};
 use base::{Rng, hit};
 use bytes::Bytes;
 use calls::Call;

@@ -1,6 +1,7 @@
 //! The idempotent producer: its requests, and what their responses mean.
 
-use super::{Client, PendingRequest, Role, version, version_up_to};
+use super::{Client, PendingRequest, Role};
+use crate::clients::frames::{version, version_up_to};
 use crate::history::{History, Partition, base_name};
 use base::{Rng, Timestamp};
 use bytes::Bytes;

@@ -1,7 +1,7 @@
 //! Simulated administrators. They create topics, delete and recreate them, change configs, delete records, and check
 //! that acknowledged changes stay in effect.
 
-use crate::client::{body, encode, version};
+use super::frames::{body, encode, version};
 use crate::history::{History, Partition, Traits, base_name};
 use base::Rng;
 use bytes::Bytes;

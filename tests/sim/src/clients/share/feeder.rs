@@ -1,8 +1,9 @@
 //! Sets up the share group and its topics, and then produces records with few keys.
 
-use super::checker::Queue;
 use super::{DEAD_LETTERS, Frame, GROUP, TOPIC, frame};
-use crate::client::{Route, body};
+use crate::clients::frames::body;
+use crate::clients::route::Route;
+use crate::history::queue::Queue;
 use base::{Rng, Uuid};
 use cluster::config::ResourceKind;
 use wire::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};

@@ -57,10 +57,10 @@ struct Fate {
 /// The settings of the group, and the fate of each record.
 #[derive(Debug, Default)]
 pub(crate) struct Queue {
-    pub(super) lock: Span,
-    pub(super) limit: i16,
-    pub(super) backoff: Span,
-    pub(super) is_ordered: bool,
+    pub(crate) lock: Span,
+    pub(crate) limit: i16,
+    pub(crate) backoff: Span,
+    pub(crate) is_ordered: bool,
     /// Otherwise the broker creates the dead-letter topic.
     pub(crate) names_dead_letter_topic: bool,
     /// No more records are produced, and workers accept all.
@@ -89,12 +89,12 @@ impl Queue {
         Moment { epoch: epoch.or(Some(LeaderEpoch(i32::MAX))), ..self.now }
     }
 
-    pub(super) fn has_record(&mut self, offset: i64, key: u8) -> Result<(), String> {
+    pub(crate) fn has_record(&mut self, offset: i64, key: u8) -> Result<(), String> {
         let known = self.records.entry(offset).or_insert_with(|| Fate { key, ..Fate::default() }).key;
         if known == key { Ok(()) } else { Err(format!("offset {offset} of the queue has two records")) }
     }
 
-    pub(super) fn delivered(
+    pub(crate) fn delivered(
         &mut self,
         worker: u64,
         (offset, count): (i64, i16),
@@ -134,7 +134,7 @@ impl Queue {
         Ok(())
     }
 
-    pub(super) fn acknowledging(&mut self, worker: u64, offset: i64, what: Acknowledgement) {
+    pub(crate) fn acknowledging(&mut self, worker: u64, offset: i64, what: Acknowledgement) {
         if let Some(fate) = self.records.get_mut(&offset).filter(|_| what != Acknowledgement::Renew) {
             fate.lock.take_if(|lock| lock.worker == worker);
             fate.is_accepted |= what == Acknowledgement::Accept;
@@ -142,7 +142,7 @@ impl Queue {
         }
     }
 
-    pub(super) fn confirmed(
+    pub(crate) fn confirmed(
         &mut self,
         worker: u64,
         (offset, count): (i64, i16),
@@ -165,7 +165,7 @@ impl Queue {
     }
 
     /// A worker's session has served a request that was sent at this moment.
-    pub(super) fn session_lives(&self, worker: u64, asked: Moment) -> Result<(), String> {
+    pub(crate) fn session_lives(&self, worker: u64, asked: Moment) -> Result<(), String> {
         match self.taken_from.get(&worker).filter(|(at, _)| *at < asked.at) {
             Some((_, offset)) => {
                 Err(format!("offset {offset} was delivered while worker {worker} had its lock"))
@@ -174,14 +174,14 @@ impl Queue {
         }
     }
 
-    pub(super) fn session_ended(&mut self, worker: u64) {
+    pub(crate) fn session_ended(&mut self, worker: u64) {
         self.taken_from.remove(&worker);
         for fate in self.records.values_mut() {
             fate.lock.take_if(|lock| lock.worker == worker);
         }
     }
 
-    pub(super) fn dead_letter(&mut self, offset: i64, count: i64) -> Result<(), String> {
+    pub(crate) fn dead_letter(&mut self, offset: i64, count: i64) -> Result<(), String> {
         let Some(fate) = self.records.get_mut(&offset) else { return Ok(()) };
         fate.has_dead_letter = true;
         if fate.is_rejected || count >= self.limit.into() {

@@ -1,9 +1,11 @@
 //! The results of transactions, as far as producers know them, and the records that readers of committed records
 //! received during the run.
 
-use super::checker::{self, Anomaly, Findings, GroupOffset, Outcome, Transaction, Write};
+pub(crate) mod checker;
+
 use crate::history::Partition;
 use base::Timestamp;
+use checker::{Anomaly, Findings, GroupOffset, Outcome, Transaction, Write};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Identifies a transaction of the run.

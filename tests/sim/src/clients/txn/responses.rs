@@ -1,9 +1,10 @@
 //! What a transactional producer does after each response.
 
-use super::checker::Outcome;
 use super::{Batch, SentRequest, Step, TRIES_MAX, Target, Transactor};
-use crate::client::{Route, body};
+use crate::clients::frames::body;
+use crate::clients::route::Route;
 use crate::history::History;
+use crate::history::transactions::checker::Outcome;
 use base::hit;
 use wire::add_offsets_to_txn::AddOffsetsToTxnRequest;
 use wire::add_partitions_to_txn::AddPartitionsToTxnRequest;

@@ -1,8 +1,9 @@
 //! A share consumer that accepts, releases, rejects, renews and forgets records at random.
 
-use super::checker::{Moment, Queue};
 use super::{Frame, GROUP, frame, records_in};
-use crate::client::{Route, body};
+use crate::clients::frames::body;
+use crate::clients::route::Route;
+use crate::history::queue::{Moment, Queue};
 use base::{Rng, Uuid};
 use coordinator::share::Acknowledgement;
 use std::collections::BTreeMap;

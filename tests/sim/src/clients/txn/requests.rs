@@ -1,7 +1,7 @@
 //! The requests of transactional producers, in every version that the protocol of the producer allows.
 
 use super::{Batch, Frame, Target};
-use crate::client::{encode, version, version_up_to};
+use crate::clients::frames::{encode, version, version_up_to};
 use crate::history::{Partition, base_name};
 use base::{Rng, Timestamp, Uuid};
 use wire::add_offsets_to_txn::AddOffsetsToTxnRequest;

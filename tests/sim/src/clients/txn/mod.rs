@@ -4,18 +4,16 @@
 //! Producers with the same transactional id fence each other. Some stop in the middle of a transaction, which the coordinator
 //! has to abort after its timeout. Half of them use the protocol before KIP-890.
 
-pub(crate) mod checker;
-mod history;
 mod requests;
 mod responses;
 
-pub(crate) use history::{Number, Transactions};
+use crate::history::transactions::Number;
 
-use crate::client::Route;
+use crate::clients::route::Route;
+use crate::history::transactions::checker::Outcome;
 use crate::history::{History, Partition};
 use base::{Rng, Span, Timestamp, Uuid};
 use bytes::Bytes;
-use checker::Outcome;
 use requests::Call;
 use std::collections::{BTreeMap, VecDeque};
 use wire::record::EndTxn;

@@ -1,14 +1,17 @@
 //! The responses that clients received, and whether the nodes still agree with them.
 
 mod incarnations;
+pub(crate) mod promises;
+pub(crate) mod queue;
+pub(crate) mod transactions;
 
 pub(crate) use incarnations::{TopicIncarnations, base_name};
 
-use crate::promises::Promises;
-use crate::share::checker::Queue;
-use crate::txn::Transactions;
 use base::Uuid;
+use promises::Promises;
+use queue::Queue;
 use std::collections::{BTreeMap, BTreeSet};
+use transactions::Transactions;
 
 /// A partition by topic name and number.
 pub(crate) type Partition = (String, i32);

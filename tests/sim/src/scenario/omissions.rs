@@ -42,7 +42,7 @@ impl Omissions {
         faults: BTreeSet::new(),
     };
 
-    pub(super) fn salted(&self, rng: Rng) -> Rng {
+    pub(crate) fn salted(&self, rng: Rng) -> Rng {
         if self.salt == 0 { rng } else { rng.fork(self.salt) }
     }
 }

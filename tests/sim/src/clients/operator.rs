@@ -1,7 +1,7 @@
 //! The operator of the cluster. A node that restarts with an empty disk gets the vote of its old disk, as `ottla
 //! cluster add --voter` does it.
 
-use crate::client::{body, encode, version};
+use super::frames::{body, encode, version};
 use crate::node::VOTERS;
 use base::{Rng, Uuid};
 use bytes::Bytes;

@@ -1,10 +1,11 @@
 //! Readers: from the beginning of a partition to its end, always looking whether what they read may be there.
 
 use super::isolation::Aborted;
-use super::{Client, PendingRequest, Role, version, version_up_to};
-use crate::client::route::{FETCH_WITH_EPOCHS, FETCH_WITH_RACKS};
+use super::{Client, PendingRequest, Role};
+use crate::clients::frames::{version, version_up_to};
+use crate::clients::route::{FETCH_WITH_EPOCHS, FETCH_WITH_RACKS};
+use crate::history::transactions::checker::Found;
 use crate::history::{History, Partition, Trimmed, base_name};
-use crate::txn::checker::Found;
 use base::Rng;
 use bytes::Bytes;
 use std::collections::BTreeMap;
