@@ -3,18 +3,15 @@
 use super::feed::{Obsolete, Phase};
 use super::row::{self, Change};
 use super::{Capture, Captured, Position, StoredRows};
+use crate::status::{is_current, without_stale_size};
 use bytes::Bytes;
 use client::Header;
 use jobs::{Slot, Warning, WarningKind};
-use postgres::slot::is_recent;
 use std::collections::{HashMap, VecDeque};
 use worker_base::clock;
 use worker_base::finding::Finding;
 use worker_base::record::{BATCH_BYTES, REJECTED_HEADER, Record};
 use worker_base::stop::Stop;
-
-/// A table is current if all changes up to so long ago are read.
-const CURRENT_MILLIS: i64 = 3_000;
 
 impl Capture {
     /// The next records, without waiting for any. Advances the position and the offset. `None` if nothing has arrived.
@@ -98,10 +95,7 @@ impl Capture {
 
     /// Whether all but the latest changes are read at a position.
     pub fn is_current(&self, captured: &Captured) -> bool {
-        captured.is_loaded()
-            && self.feed.is_empty()
-            && self.rest.is_none()
-            && self.complete_ms.is_some_and(|at| clock::now_millis() - at < CURRENT_MILLIS)
+        captured.is_loaded() && self.feed.is_empty() && self.rest.is_none() && is_current(self.complete_ms)
     }
 
     /// The step that precedes streaming, and whether that step yields rows.
@@ -117,12 +111,12 @@ impl Capture {
     /// The status of its slot.
     pub fn slot(&self) -> Slot {
         let facts = self.feed.facts();
-        Slot {
+        without_stale_size(Slot {
             name: self.slot.clone(),
-            retained_bytes: facts.retained_bytes.filter(|_| is_recent(facts.end.map(|end| end.millis))),
+            retained_bytes: facts.retained_bytes,
             checked_ms: facts.end.map(|end| end.millis),
             complete_ms: self.complete_ms,
-        }
+        })
     }
 }
 

@@ -3,16 +3,15 @@
 use super::runtime::Runtime;
 use super::state::Head;
 use super::watch::Watch;
+use crate::status::{is_current, without_stale_size};
 use jobs::{Blocked, Frontier, Slot, State, Status, Warning, WarningKind};
-use postgres::slot::{SILENT_MILLIS, is_recent};
+use postgres::slot::SILENT_MILLIS;
 use std::time::{Duration, Instant};
 use worker_base::clock;
 use worker_base::stop::Stop;
 
 /// A job is waiting once a database, or an activity, has made no progress for this long.
 const PATIENCE: Duration = Duration::from_millis(SILENT_MILLIS.unsigned_abs());
-/// It is current if all changes up to so long ago are written.
-const CURRENT_MILLIS: i64 = 3_000;
 const WARNINGS_MAX: usize = 20;
 pub(super) const GUARD_OPTION: &str = "'source.guard'";
 
@@ -96,12 +95,12 @@ impl<'a> Monitor<'a> {
             return Ok(());
         }
         let (facts, complete_ms) = (self.watch.facts(), self.complete_ms);
-        let slot = Slot {
+        let slot = without_stale_size(Slot {
             name: self.slot.clone(),
-            retained_bytes: facts.retained_bytes.filter(|_| is_recent(facts.checked_ms)),
+            retained_bytes: facts.retained_bytes,
             checked_ms: facts.checked_ms,
             complete_ms,
-        };
+        });
         let has_begun = self.is_started || complete_ms.is_some() || self.status.records_in > Some(0);
         let slots = Vec::from_iter((facts.has_slot || has_begun).then_some(slot));
         let outage = facts.link.outage().map(|cause| format!("the source: {cause}"));
@@ -132,7 +131,7 @@ impl<'a> Monitor<'a> {
             }
         };
         let status = &mut self.status;
-        status.is_current = complete_ms.is_some_and(|at| clock::now_millis() - at < CURRENT_MILLIS);
+        status.is_current = is_current(complete_ms);
         (status.slots, status.lag) = (slots, status.is_current.then_some(0));
         status.blocked = self.obstacle.as_ref().and_then(|(_, blocked)| blocked.clone());
         status.frontier = Some(Frontier { complete_ms, aligned_ms: complete_ms, ..Frontier::default() });
