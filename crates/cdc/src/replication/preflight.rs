@@ -15,10 +15,6 @@ use postgres::server::Server;
 use std::collections::BTreeSet;
 use worker_base::stop::Stop;
 
-/// Differs between any two databases.
-pub(super) const IDENTITY: &str =
-    "SELECT extract(epoch FROM pg_postmaster_start_time()) || current_database()";
-pub(super) const IS_SOURCE: &str = "the target is the source: name another database";
 const VERSION: (&str, &str) =
     ("current_setting('server_version_num')::int >= 140000", "needs PostgreSQL 14 or later");
 const PRIMARY: (&str, &str) = ("NOT pg_is_in_recovery()", "is a standby: connect to its primary");
@@ -95,13 +91,13 @@ fn check<'a>(cx: &'a Context<'a>) -> Result<(), Halt> {
         missing.extend(
             cx.options.topic_prefix.as_ref().and_then(|prefix| topics::check_names(prefix, &tables).err()),
         );
-        source.text(IDENTITY).map(|text| identity = text)
+        source.text(target::IDENTITY).map(|text| identity = text)
     });
     let target = cx.target.as_ref().map_or(Ok(()), |allowed| {
         let target = Database::connect(cx, "target", allowed)?;
         missing.extend(unmet(&target, &allowed.server, &OF_TARGET)?);
-        if target.text(IDENTITY)? == identity {
-            missing.push(IS_SOURCE.to_owned());
+        if target.text(target::IDENTITY)? == identity {
+            missing.push(target::IS_SOURCE.to_owned());
         }
         check_target(&target, &allowed.server.user, &tables).map(|own| missing.extend(own))
     });

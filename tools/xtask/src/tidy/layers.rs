@@ -16,6 +16,7 @@ const OWNERS: &[&str] = &[];
 const CYCLES: &[(&str, usize)] = &[
     ("admin", 2),
     ("broker", 5),
+    ("cdc", 2),
     ("cli", 2),
     ("client", 3),
     ("cluster", 10),

@@ -11,7 +11,6 @@ mod tables;
 use super::catalog::FINGERPRINT;
 use super::database::{Database, settings};
 use super::halt::Halt;
-use super::preflight::{IDENTITY, IS_SOURCE};
 use super::register::{Entry, Progress, Register};
 use super::shape::{Catalog, Name, Shape};
 use super::source::Source;
@@ -24,6 +23,10 @@ use std::time::Duration;
 use tokio_postgres::error::SqlState;
 use worker_base::stop::Stop;
 
+/// Differs between any two databases.
+pub(super) const IDENTITY: &str =
+    "SELECT extract(epoch FROM pg_postmaster_start_time()) || current_database()";
+pub(super) const IS_SOURCE: &str = "the target is the source: name another database";
 /// Foreign keys and ordinary triggers have had their effects in the source.
 pub(super) const AS_REPLICA: &str = "SET LOCAL session_replication_role = replica";
 /// The slot discards what the target has committed.
