@@ -3,35 +3,20 @@
 //! Results are only compared within one run: machines, and one machine at two times, differ by a factor of three. The
 //! method is described in `docs/internals/testing.md`; the rows and their goals are in [`rows`].
 
-mod backup;
 mod broker;
 mod chart;
-mod churn;
 mod cluster;
-mod compaction;
-mod coordinators;
-mod disks;
-mod fetching;
 mod figures;
 mod goals;
-mod latency;
-mod lifecycle;
 mod load;
-mod mirror;
-mod offsets_loop;
 mod pages;
-mod produce;
-mod queues;
 mod report;
 mod rounds;
 mod row;
 mod rows;
-mod scrub;
-mod secure;
 mod series;
 mod sql;
 mod tiers;
-mod windows;
 
 use crate::clock::sleep;
 use crate::shell::{capture, root, run, say};
@@ -39,7 +24,7 @@ use broker::Broker;
 pub(crate) use broker::memory_of;
 use cluster::Nodes;
 use row::Row;
-use rows::ROWS;
+use rows::{ROWS, backup};
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::sync::OnceLock;

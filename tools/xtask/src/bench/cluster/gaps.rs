@@ -8,7 +8,7 @@ use super::nodes::{NODES, Nodes};
 use super::watch::Watch;
 use crate::bench::Bench;
 use crate::bench::broker::On;
-use crate::bench::produce::REPLICATED;
+use crate::bench::rows::produce::REPLICATED;
 use crate::bench::series::{Sample, Series};
 use crate::clock::sleep;
 use crate::shell::say;

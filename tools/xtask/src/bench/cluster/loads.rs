@@ -4,8 +4,8 @@
 use super::nodes::Nodes;
 use crate::bench::Bench;
 use crate::bench::load::{self, Shape};
-use crate::bench::produce::DEFAULTS;
 use crate::bench::rounds::rounds;
+use crate::bench::rows::produce::DEFAULTS;
 use crate::bench::series::{Sample, Series};
 use crate::clock::now;
 

@@ -3,7 +3,7 @@
 use super::nodes::{NODES, Nodes};
 use crate::bench::broker::{On, lines};
 use crate::bench::load::{self, Shape};
-use crate::bench::produce::REPLICATED;
+use crate::bench::rows::produce::REPLICATED;
 use crate::bench::series::{Sample, Series};
 use crate::bench::{Bench, program};
 use crate::clock::{now, sleep};

@@ -4,7 +4,7 @@ use super::loads::IN_SYNC;
 use crate::bench::Bench;
 use crate::bench::broker::On;
 use crate::bench::load::Target;
-use crate::bench::offsets_loop::{Brokers, PARTITIONS, librdkafka_on};
+use crate::bench::rows::offsets_loop::{Brokers, PARTITIONS, librdkafka_on};
 use crate::bench::series::Series;
 
 struct ThreeNodes;

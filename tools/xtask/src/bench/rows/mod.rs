@@ -1,5 +1,21 @@
 //! The rows, what each shows, and its goals.
 
+pub(super) mod backup;
+mod churn;
+mod compaction;
+mod coordinators;
+mod disks;
+mod fetching;
+mod latency;
+mod lifecycle;
+mod mirror;
+pub(super) mod offsets_loop;
+pub(super) mod produce;
+mod queues;
+mod scrub;
+mod secure;
+mod windows;
+
 use super::figures::{
     ADDED, ANON, BROKER_CPU, CHANGES, CLIENT_CPU, COMMITS, COMPACTED, CORE, COUNT, CPU, EMPTY, EMPTY_MIB,
     EPOCHS, EQUAL, EVENTS, FILE, FIRST_MS, FLINK_BROKER_CPU, FLINK_EVENTS, IDLE_MIB, KIB_PER_REPLICA, KILLED,
@@ -11,10 +27,7 @@ use super::figures::{
 use super::goals::Bound::{AtLeast, AtMost};
 use super::goals::{Goal, goal, goal_of, kafka, ratio, replicated};
 use super::row::{Row, row};
-use super::{
-    backup, churn, cluster, compaction, coordinators, disks, fetching, latency, lifecycle, mirror,
-    offsets_loop, produce, queues, scrub, secure, sql, tiers, windows,
-};
+use super::{cluster, sql, tiers};
 
 const THIRD: f64 = 1.0 / 3.0;
 

@@ -1,16 +1,17 @@
 //! Benchmarks in which the broker is the bottleneck: a light, idempotent producer keeps a window of requests in flight.
 
-use super::broker::{On, cpu_of_children};
-use super::cluster::IN_SYNC;
-use super::figures::{CLIENT_CPU, CPU, MB, RECORDS};
-use super::goals::Bound::{AtLeast, AtMost};
-use super::goals::{Goal, kafka, ratio, replicated};
-use super::load::{self, Target};
 use super::produce::{DEFAULTS, remove};
-use super::rounds::rounds;
-use super::row::{Row, row};
-use super::series::{Sample, Series};
-use super::{Bench, secure};
+use super::secure;
+use crate::bench::Bench;
+use crate::bench::broker::{On, cpu_of_children};
+use crate::bench::cluster::IN_SYNC;
+use crate::bench::figures::{CLIENT_CPU, CPU, MB, RECORDS};
+use crate::bench::goals::Bound::{AtLeast, AtMost};
+use crate::bench::goals::{Goal, kafka, ratio, replicated};
+use crate::bench::load::{self, Target};
+use crate::bench::rounds::rounds;
+use crate::bench::row::{Row, row};
+use crate::bench::series::{Sample, Series};
 
 const WARM_SECONDS: u32 = 90;
 const FLOOR: &str = "durable floor";

@@ -1,9 +1,9 @@
 //! The cost of compacting a partition with one million and with ten million keys.
 
-use super::broker::{Broker, On};
-use super::rounds::brief;
-use super::series::{Sample, Series};
-use super::{Bench, empty, ottla, program};
+use crate::bench::broker::{Broker, On};
+use crate::bench::rounds::brief;
+use crate::bench::series::{Sample, Series};
+use crate::bench::{Bench, empty, ottla, program};
 use crate::clock::{now, sleep};
 use crate::shell::{capture, run_quietly, say};
 use std::time::Duration;

@@ -1,10 +1,10 @@
 //! Benchmarks of producers that send as fast as they get acknowledgements.
 
-use super::Bench;
-use super::broker::On;
-use super::load::{self, Shape};
-use super::rounds::rounds;
-use super::series::{Sample, Series};
+use crate::bench::Bench;
+use crate::bench::broker::On;
+use crate::bench::load::{self, Shape};
+use crate::bench::rounds::rounds;
+use crate::bench::series::{Sample, Series};
 
 /// One side of a row.
 #[derive(Clone, Copy, Debug)]

@@ -1,9 +1,9 @@
 //! A backup and a restore of one node, beside `cp` and `sync` of its files. All read from the page cache, and write to one disk.
 
-use super::broker::{Broker, On, memory_of};
-use super::rounds::rounds;
-use super::series::{Sample, Series};
-use super::{Bench, empty, load, ottla};
+use crate::bench::broker::{Broker, On, memory_of};
+use crate::bench::rounds::rounds;
+use crate::bench::series::{Sample, Series};
+use crate::bench::{Bench, empty, load, ottla};
 use crate::clock::{now, sleep};
 use crate::shell::capture;
 use std::path::Path;
@@ -11,7 +11,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 /// The row's name. It needs neither Kafka nor the load generator.
-pub(super) const NAME: &str = "backup";
+pub(crate) const NAME: &str = "backup";
 const LABELS: [[&str; 3]; 2] = [["cp", "backup", "restore"], ["cp ×10", "backup ×10", "restore ×10"]];
 /// Records of 1 KiB in the smaller topic, unless `--events` gives another number.
 const RECORDS: u32 = 1_000_000;

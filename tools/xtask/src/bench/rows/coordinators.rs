@@ -1,12 +1,12 @@
 //! Rows about transactions and groups.
 
-use super::Bench;
-use super::broker::On;
-use super::load::after;
 use super::produce::BROKER_DEFAULTS;
-use super::program;
-use super::rounds::rounds;
-use super::series::{Sample, Series};
+use crate::bench::Bench;
+use crate::bench::broker::On;
+use crate::bench::load::after;
+use crate::bench::program;
+use crate::bench::rounds::rounds;
+use crate::bench::series::{Sample, Series};
 use crate::shell::capture;
 
 const SECONDS: &str = "5";

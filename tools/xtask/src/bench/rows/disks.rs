@@ -1,15 +1,15 @@
 //! Rows about small writes on slow disks. `load slow-disk` adds a fixed delay to every call that makes data durable.
 
-use super::broker::{Broker, On};
-use super::figures::{BULK_MB, P50_MS, P99_MS};
-use super::goals::Bound::AtMost;
-use super::goals::{Goal, goal_of, ratio};
-use super::load::after;
 use super::produce::KAFKA_FLUSHES;
-use super::rounds::rounds;
-use super::row::{Row, row};
-use super::series::{Sample, Series};
-use super::{Bench, cluster, program};
+use crate::bench::broker::{Broker, On};
+use crate::bench::figures::{BULK_MB, P50_MS, P99_MS};
+use crate::bench::goals::Bound::AtMost;
+use crate::bench::goals::{Goal, goal_of, ratio};
+use crate::bench::load::after;
+use crate::bench::rounds::rounds;
+use crate::bench::row::{Row, row};
+use crate::bench::series::{Sample, Series};
+use crate::bench::{Bench, cluster, program};
 use crate::shell::capture;
 
 /// The small records go to the last partition of the topic, and the large ones to its first.

@@ -1,9 +1,9 @@
 //! Whether memory returns to the system after topics, groups, producer ids and connections have come and gone.
 
-use super::broker::{Broker, On};
-use super::rounds::brief;
-use super::series::{Sample, Series};
-use super::{BEFORE, Bench, program};
+use crate::bench::broker::{Broker, On};
+use crate::bench::rounds::brief;
+use crate::bench::series::{Sample, Series};
+use crate::bench::{BEFORE, Bench, program};
 use crate::clock::sleep;
 use crate::shell::{capture, say};
 use std::time::Duration;

@@ -1,10 +1,10 @@
 //! What the scrubber costs a producer, and what it does to the page cache.
 
-use super::broker::{Broker, On};
 use super::produce::{FLUSHED, LARGE};
-use super::rounds::rounds;
-use super::series::Series;
-use super::{Bench, empty, load};
+use crate::bench::broker::{Broker, On};
+use crate::bench::rounds::rounds;
+use crate::bench::series::Series;
+use crate::bench::{Bench, empty, load};
 use crate::clock::sleep;
 use crate::shell::capture;
 use load::Shape;

@@ -1,12 +1,12 @@
 //! Copying a topic of an Apache Kafka broker: over a link of ours, and with MirrorMaker 2 to another Kafka broker.
 
-use super::Bench;
-use super::broker::{Broker, On, class_path, cpu_of};
-use super::load::{self, Shape};
 use super::produce::{REPLICATED, warm};
-use super::rounds::rounds;
-use super::series::{Sample, Series};
+use crate::bench::Bench;
+use crate::bench::broker::{Broker, On, class_path, cpu_of};
+use crate::bench::load::{self, Shape};
 use crate::bench::ottla;
+use crate::bench::rounds::rounds;
+use crate::bench::series::{Sample, Series};
 use crate::clock::{now, sleep};
 use crate::shell::{capture, run_quietly};
 use std::path::Path;

@@ -1,12 +1,12 @@
 //! Benchmarks of consumers with large responses.
 
-use super::Bench;
-use super::broker::On;
-use super::load::{self, Shape};
 use super::produce::{REPLICATED, warm};
-use super::rounds::rounds;
-use super::series::{Sample, Series};
+use crate::bench::Bench;
+use crate::bench::broker::On;
+use crate::bench::load::{self, Shape};
 use crate::bench::ottla;
+use crate::bench::rounds::rounds;
+use crate::bench::series::{Sample, Series};
 use crate::clock::sleep;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;

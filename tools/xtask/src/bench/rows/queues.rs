@@ -1,10 +1,10 @@
 //! Rows about share groups. Brokers and consumers have their default settings.
 
-use super::Bench;
-use super::broker::{Broker, On, class_path};
-use super::load::{self, Shape, after};
-use super::rounds::rounds;
-use super::series::{Sample, Series};
+use crate::bench::Bench;
+use crate::bench::broker::{Broker, On, class_path};
+use crate::bench::load::{self, Shape, after};
+use crate::bench::rounds::rounds;
+use crate::bench::series::{Sample, Series};
 use crate::shell::capture;
 
 const TOPIC: &str = "queue";

@@ -1,12 +1,12 @@
 //! Rows about the time that single records take.
 
-use super::Bench;
-use super::broker::On;
-use super::load;
 use super::produce::{DEFAULTS, REPLICATED, warm};
-use super::program;
-use super::rounds::rounds;
-use super::series::{Sample, Series};
+use crate::bench::Bench;
+use crate::bench::broker::On;
+use crate::bench::load;
+use crate::bench::program;
+use crate::bench::rounds::rounds;
+use crate::bench::series::{Sample, Series};
 use crate::shell::capture;
 
 const PARTITIONS: u32 = 6;

@@ -1,10 +1,10 @@
 //! Rows about memory, starting, and doing nothing. Each measurement has a broker of its own.
 
-use super::broker::{Broker, On, free_port, lines};
-use super::load::{self, Shape};
 use super::produce::{FLUSHED, REPLICATED};
-use super::series::{Sample, Series};
-use super::{BEFORE, Bench, program};
+use crate::bench::broker::{Broker, On, free_port, lines};
+use crate::bench::load::{self, Shape};
+use crate::bench::series::{Sample, Series};
+use crate::bench::{BEFORE, Bench, program};
 use crate::clock::{now, sleep};
 use crate::shell::{run_quietly, say};
 use std::path::Path;

@@ -1,12 +1,12 @@
 //! What encryption, logins and ACLs cost.
 
-use super::Bench;
-use super::broker::{Broker, On, class_path, cpu_of};
-use super::load::{self, Shape, after};
 use super::produce::{REPLICATED, SMALL};
-use super::rounds::rounds;
-use super::series::{Sample, Series};
+use crate::bench::Bench;
+use crate::bench::broker::{Broker, On, class_path, cpu_of};
+use crate::bench::load::{self, Shape, after};
 use crate::bench::ottla;
+use crate::bench::rounds::rounds;
+use crate::bench::series::{Sample, Series};
 use crate::shell::capture;
 use std::path::{Path, PathBuf};
 

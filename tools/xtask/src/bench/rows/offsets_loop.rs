@@ -1,20 +1,20 @@
 //! Rows about the loop of an exactly-once application: records, the consumed offsets, commit. Clients have their default
 //! settings, so each retriable error costs their back-off.
 
-use super::broker::{On, class_path};
-use super::load::{Target, after};
 use super::produce::BROKER_DEFAULTS;
-use super::rounds::rounds;
-use super::series::{Sample, Series};
-use super::{Bench, program};
+use crate::bench::broker::{On, class_path};
+use crate::bench::load::{Target, after};
+use crate::bench::rounds::rounds;
+use crate::bench::series::{Sample, Series};
+use crate::bench::{Bench, program};
 use crate::shell::capture;
 
 /// Each gets ten records of 1 KiB per transaction.
-pub(super) const PARTITIONS: u32 = 3;
+pub(crate) const PARTITIONS: u32 = 3;
 const SECONDS: &str = "4";
 
 /// The brokers that a row measures.
-pub(super) trait Brokers {
+pub(crate) trait Brokers {
     /// Starts them if necessary, and creates a topic.
     fn prepare(bench: &mut Bench, on: On, topic: &str) -> Result<Target, String>;
     /// Changes a setting of all of them.
@@ -44,7 +44,7 @@ pub(super) fn librdkafka(bench: &mut Bench) -> Result<Series, String> {
     librdkafka_on::<OneNode>(bench)
 }
 
-pub(super) fn librdkafka_on<B: Brokers>(bench: &mut Bench) -> Result<Series, String> {
+pub(crate) fn librdkafka_on<B: Brokers>(bench: &mut Bench) -> Result<Series, String> {
     each_side::<B>(bench, &program("load").to_string_lossy(), &["offsets-loop"])
 }
 
