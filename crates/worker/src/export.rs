@@ -5,7 +5,7 @@ use crate::definition::definition;
 use crate::format::{Payload, Schemas, encoded_column};
 use crate::parent::Parent;
 use crate::record::Record;
-use crate::script::{catalog, manage};
+use crate::script::catalog;
 use crate::source::{Extent, Reader as _, Topic};
 use crate::stop::Stop;
 use arrow::datatypes::DataType;
