@@ -3,32 +3,19 @@
 //! `ottla` starts it, and the two exchange JSON lines ([`jobs::protocol`]).
 #![forbid(unsafe_code)]
 
-mod catalog;
-mod chain;
-mod cluster;
 mod connector;
-mod downtime;
+mod definition;
 mod editor;
 mod export;
 mod format;
-mod goal;
-mod inputs;
 mod job;
-mod lookup;
-mod manage;
-mod names;
 mod output;
 mod parent;
 mod pipeline;
-mod query;
-mod record;
-mod replacement;
 mod replicated;
-mod replication;
 mod script;
 mod source;
 mod upsert;
-mod widening;
 
 use cluster::Cluster;
 use features as _;
@@ -37,7 +24,7 @@ use parent::Parent;
 use rustix::process::{Resource, Rlimit, Signal, set_parent_process_death_signal, setrlimit};
 use std::process::ExitCode;
 use stop::Stop;
-use worker_base::{clock, stop};
+use worker_base::{clock, cluster, record, stop};
 
 /// Planning recurses into expressions and subqueries. The parser's limits keep it well within this.
 const STACK_BYTES: usize = 64 << 20;

@@ -146,12 +146,14 @@ const EDGES: &[(&str, &[&str])] = &[
     ("features", &[]),
     ("kernels", &["dataflow", "formats"]),
     ("sql", &["dataflow", "input", "kernels"]),
-    ("worker-base", &["client", "jobs", "sql"]),
+    ("worker-base", &["base", "client", "jobs", "sql"]),
     ("postgres", &["base", "formats", "jobs", "sql", "tls", "worker-base"]),
+    ("cdc", &["base", "client", "dataflow", "formats", "jobs", "postgres", "sql", "worker-base"]),
     (
         "worker",
         &[
             "base",
+            "cdc",
             "input",
             "client",
             "dataflow",

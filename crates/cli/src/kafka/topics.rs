@@ -3,7 +3,7 @@
 use super::connection::{self, RETRY_BACKOFF, admin};
 use super::flags::{Flags, missing, parse};
 use super::report::joined;
-use crate::connect::{Done, Failure};
+use crate::failure::{Done, Failure};
 use crate::output::{list, say};
 use client::core::Target;
 use client::{
@@ -122,7 +122,7 @@ async fn create(mut flags: Flags) -> Done {
         }
         tokio::time::sleep(RETRY_BACKOFF).await;
     }
-    crate::config::warn_of_ineffective(ResourceKind::Topic, &topic.configs);
+    crate::commands::config::warn_of_ineffective(ResourceKind::Topic, &topic.configs);
     say(&format!("Created topic {}.", topic.name))
 }
 

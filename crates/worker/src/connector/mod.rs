@@ -7,8 +7,7 @@ mod opensearch;
 mod postgres;
 mod web;
 
-pub(crate) use self::postgres::{Captured, Stored};
-pub(crate) use interface::{Connector, Message, Outcome, Sent, Sink, Source};
+pub(crate) use interface::{Connector, Source, Stored};
 
 /// `None` for a topic.
 pub(crate) fn of(table: &sql::Table) -> Option<&'static dyn Connector> {

@@ -10,6 +10,7 @@ mod migration;
 mod outbox;
 mod pinned;
 mod redrive;
+mod replication;
 mod report;
 mod room;
 mod running;
@@ -21,31 +22,32 @@ mod warnings;
 mod widening;
 
 use crate::cluster::Cluster;
-use crate::downtime::Downtime;
+use crate::definition::definition;
 use crate::format::Schemas;
-use crate::inputs::Storage;
 use crate::output::{Output, TopicTarget};
 use crate::parent::Parent;
 use crate::pipeline::Pipeline;
+use crate::pipeline::downtime::Downtime;
+use crate::pipeline::inputs::Storage;
+use crate::pipeline::widening::Widener;
 use crate::source::{Extent, Progress, Reader as _, Streams, Topic, stable_ends};
 use crate::stop::Stop;
-use crate::widening::Widener;
-use crate::{clock, connector, manage, replication};
+use crate::{clock, connector};
 use base::planted;
 use checkpoint::{Checkpoint, FORMAT, format_at};
 use dataflow::State;
 use group::Group;
 use jobs::protocol::Task;
 use jobs::{Frontier, state_gap};
-pub(crate) use log::{Commit, Log};
+use log::{Commit, Log};
 use outbox::Outbox;
-pub(crate) use report::Reporter;
+use report::Reporter;
 use running::{COMMIT_BYTES, Cycle, Running, Target};
 use sender::Sender;
 use sql::{Definition, Job, Key, Replication, Secrets};
 use status::Monitor;
 use std::collections::{BTreeMap, BTreeSet};
-pub(crate) use store::{Mark, Place, Store};
+use store::StoreConfig;
 
 /// The most bytes in a batch of several records.
 const BATCH_BYTES: usize = 512 << 10;
@@ -57,14 +59,11 @@ const REBUILD: &str = "To start over from what the inputs have now, run its stat
 pub(crate) fn run(task: &Task, cluster: &Cluster, parent: &Parent, memory_bytes: u64) -> Result<(), Stop> {
     let secrets =
         task.secrets.as_deref().and_then(|json| serde_json::from_str(json).ok()).unwrap_or_default();
-    let definition = manage::definition(&task.definition)?;
-    let place = Place { directory: task.directory.clone().into(), memory_bytes };
+    let definition = definition(&task.definition)?;
+    let place = StoreConfig { directory: task.directory.clone().into(), memory_bytes };
     if let Some(options) = Replication::of(&definition, &secrets)? {
-        return replication::run(
-            replication::Job { task, options, generation: definition.generation, place },
-            cluster,
-            parent,
-        );
+        let job = cdc::replication::Job { task, options, generation: definition.generation };
+        return replication::run(job, &place, cluster, parent);
     }
     let job = definition.plan(&secrets)?;
     if !task.released.is_empty() {

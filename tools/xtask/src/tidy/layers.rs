@@ -25,23 +25,21 @@ const LAYERS: [&[&str]; 11] = [
 const OWNERS: &[&str] = &[];
 /// The files in the largest cycle of each crate that has one. These numbers may only shrink.
 const CYCLES: &[(&str, usize)] = &[
-    ("admin", 3),
-    ("auth", 9),
+    ("admin", 2),
     ("broker", 5),
-    ("cli", 11),
-    ("client", 7),
+    ("cdc", 2),
+    ("cli", 2),
+    ("client", 3),
     ("cluster", 3),
     ("codec", 2),
     ("console", 2),
     ("dataflow", 2),
     ("formats", 3),
     ("kernels", 2),
-    ("mirror", 12),
     ("seglog", 2),
     ("server", 4),
-    ("sim", 24),
+    ("sim", 3),
     ("sql", 2),
-    ("tls", 6),
     ("worker", 2),
     ("xtask", 3),
 ];
