@@ -6,6 +6,7 @@ mod dump;
 mod examination;
 mod markers;
 mod missing;
+mod options;
 mod patch;
 mod recover;
 mod renumber;
@@ -14,8 +15,8 @@ mod tiered;
 
 pub use broker::health::shell_word;
 pub use examination::{Examination, Progress};
+pub use options::{Repair, Step};
 pub use recover::{PlannedChange, Recover};
-pub use repair::{Repair, Step};
 pub use tiered::{TierAccess, TierStore};
 
 use base::Uuid;

@@ -2,7 +2,8 @@
 
 use super::coordinators::Forgotten;
 use super::examination::Elsewhere;
-use super::tiered::{TierAccess, tier_of};
+use super::options::{Repair, Step};
+use super::tiered::tier_of;
 use super::{Examination, StoppedNode, dependents, shell_word};
 use crate::decision::Decision;
 use base::BrokerId;
@@ -12,7 +13,6 @@ use seglog::dir::JournalFault;
 use seglog::stopped::{Filling, StoppedDir, StoppedError, Verified};
 use server::ServerError;
 use std::collections::BTreeSet;
-use std::path::PathBuf;
 
 const REJOIN: &str = "Move the data directory away, and start the node with an empty one: it copies the metadata and its replicas from the \
     other nodes. First check that those have another replica of each partition";
@@ -20,32 +20,6 @@ pub(super) const LOST_CHANGES: &str = "each lost offset of the metadata is a los
     retention deletes anything, start the node with a long log.retention.check.interval.ms";
 
 const WITHOUT_TIER: &str = "transactions that span the tier end may get other outcomes in new mirrors, backups and imports than they have in the tier";
-
-/// How to repair a directory.
-#[derive(Clone, Copy, Debug)]
-pub struct Repair<'a> {
-    /// Whether nothing is changed.
-    pub is_dry_run: bool,
-    /// The partitions whose other replicas are lost for good.
-    pub last_replicas: &'a [String],
-    /// Other copies of the directories of damaged partitions.
-    pub copies: &'a [PathBuf],
-    /// The outcomes of transactions that have lost theirs.
-    pub decisions: &'a [Decision],
-    /// Where the outcomes of uploaded transactions come from.
-    pub tier: TierAccess<'a>,
-}
-
-/// What a repair tells the operator, before it does so.
-#[derive(Clone, Debug)]
-pub enum Step {
-    /// It repairs a log, and this is the effect.
-    Repairs(String),
-    /// What the operator has to look at afterwards.
-    Warning(String),
-    /// It leaves damage, and this is the remedy.
-    Leaves(String),
-}
 
 impl StoppedNode {
     /// Repairs what an examination has just found. Waits for the device.
