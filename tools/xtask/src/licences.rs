@@ -27,7 +27,7 @@ pub(crate) fn check() -> Result<(), String> {
 
 /// Runs the named checks of cargo-deny, or all. The advisories are fetched from the network.
 pub(crate) fn deny(checks: &[&str]) -> Result<(), String> {
-    crate::test::needs::require("cargo-deny")?;
+    crate::test::harness::needs::require("cargo-deny")?;
     crate::shell::run(
         "cargo-deny",
         &[&["--locked", "--workspace", "--log-level=error", "check"], checks].concat(),

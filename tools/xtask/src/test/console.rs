@@ -1,7 +1,7 @@
 //! Lane `console`: the pages of three real nodes in Chromium and Firefox, used by keyboard, and compared with what Kafka clients
 //! see. The scripts start the nodes themselves, because they also kill them.
 
-use super::packages;
+use super::harness::packages;
 use crate::shell::{root, say};
 use std::path::Path;
 use std::process::Command;

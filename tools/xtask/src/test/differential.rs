@@ -1,9 +1,9 @@
 //! Random topic settings and operations: clients must observe the same of Ottla and of Apache Kafka. The test itself is in
 //! `tests/interop/differential`.
 
-use super::kafka::Kafka;
-use super::node::Node;
-use super::packages::environment;
+use super::harness::kafka::Kafka;
+use super::harness::node::Node;
+use super::harness::packages::environment;
 use super::script;
 use crate::shell;
 
@@ -22,7 +22,7 @@ pub(super) fn against_recording() -> Result<(), String> {
 /// `SEEDS=FIRST-LAST` chooses the seeds. With `UPDATE=1`, Kafka's answers to them become the recording.
 pub(super) fn against_kafka() -> Result<(), String> {
     let kafka = Kafka::start("differential-kafka", &settings(&ONLY_KAFKA)?)?;
-    let first = super::seeds::seed()?.unwrap_or(1);
+    let first = super::harness::seeds::seed()?.unwrap_or(1);
     #[expect(clippy::disallowed_methods, reason = "the user chooses the seeds")]
     let seeds = std::env::var("SEEDS").unwrap_or_else(|_| format!("{first}-{}", first + LIVE_SEEDS - 1));
     compare(&[&kafka.address, &seeds])

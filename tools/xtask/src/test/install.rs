@@ -1,6 +1,6 @@
 //! The ways to install Ottla, each followed by producing and consuming. The checks are in `packaging/tests`.
 
-use super::packages;
+use super::harness::packages;
 use crate::cargo::Tests;
 use crate::package;
 use crate::shell::{locate, root, run};
@@ -28,7 +28,7 @@ pub(crate) fn alone(arguments: &[&str]) -> Result<(), String> {
 
 /// The image, the Compose file and the Helm chart, with the binaries that the lanes share.
 pub(crate) fn containers() -> Result<(), String> {
-    super::needs::require("helm")?;
+    super::harness::needs::require("helm")?;
     let [python, binary, helm] = [
         packages::environment("containers")?,
         root().join("target/debug/ottla"),

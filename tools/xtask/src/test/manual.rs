@@ -1,6 +1,6 @@
 //! Lane `manual`, and the manual as a site. The checks are in `tests/manual`.
 
-use super::{needs, packages};
+use super::harness::{needs, packages};
 use crate::shell::{self, say};
 
 pub(super) fn run() -> Result<(), String> {

@@ -2,9 +2,9 @@
 //! the same byte for byte, groups continue where they were, and clients can write after the promotion. Then another cluster
 //! takes over and gives the topic back.
 
-use super::kafka::Kafka;
-use super::node::{Node, cli};
-use super::packages::jars;
+use super::harness::kafka::Kafka;
+use super::harness::node::{Node, cli};
+use super::harness::packages::jars;
 use crate::clock::{now, sleep};
 use crate::shell::{capture, root, say};
 use std::io::Write as _;

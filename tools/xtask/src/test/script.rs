@@ -1,8 +1,8 @@
 //! Runs the protocol scripts over sockets, grouped by their settings. They have the answers of both Ottla and Apache Kafka.
 
-use super::kafka::Kafka;
-use super::node::Node;
-use super::threads::in_parallel;
+use super::harness::kafka::Kafka;
+use super::harness::node::Node;
+use super::harness::threads::in_parallel;
 use crate::shell::{capture, root, run};
 
 /// Lane `script`.

@@ -1,6 +1,6 @@
 //! Lane `sim`: nodes and clusters in the simulator; and the slices that extend it.
 
-use super::seeds;
+use super::harness::seeds;
 use crate::cargo::{self, Stage, Tests};
 use crate::shell::{capture, run, say};
 

@@ -2,8 +2,8 @@
 //! roll and expire, groups whose members join and leave, and clients that connect and disconnect. It fails if a client
 //! fails, if the node comes close to that limit, or if its memory, descriptors or threads grow after the warm-up.
 
-use super::node::{Node, Program};
-use super::packages::environment;
+use super::harness::node::{Node, Program};
+use super::harness::packages::environment;
 use crate::clock::{now, sleep};
 use crate::shell::{root, run as run_command, say};
 use std::process::{Child, Command, Stdio};

@@ -1,6 +1,6 @@
 //! Lane `sql`: jobs and connectors beside PostgreSQL and DuckDB. Its slices compare the engine with Flink and PostgreSQL.
 
-use super::packages;
+use super::harness::packages;
 use crate::cargo::Tests;
 use crate::shell::{root, run};
 
@@ -48,7 +48,7 @@ pub(super) fn move_to_flink() -> Result<(), String> {
 
 /// Builds the workers of the last releases with state formats 1 and 2 from the history, and lets their jobs continue.
 pub(super) fn fail_over_between_releases() -> Result<(), String> {
-    let worker = |commit| super::releases::build_release(commit, "worker", "ottla-sql");
+    let worker = |commit| super::harness::releases::build_release(commit, "worker", "ottla-sql");
     let workers =
         [format!("WORKER_0_1_0={}", worker("36dcbf19")?), format!("WORKER_0_2_0={}", worker("d4fe6076")?)];
     Tests::Ignored("test(with_worker::releases)").run(&workers.each_ref().map(String::as_str))

@@ -1,9 +1,9 @@
 //! A cluster under light load on a busy machine, with two busy loops per core. No broker is fenced, no replica leaves
 //! the ISR and there are no elections; in other words, the metadata does not change at all.
 
-use super::cluster::SAFE;
-use super::load::{Client, Loads, check, create_topics};
-use super::members::{Cluster, number_after};
+use super::harness::load::{Client, Loads, check, create_topics};
+use super::harness::members::{Cluster, number_after};
+use super::process::cluster::SAFE;
 use crate::clock::{now, sleep};
 use crate::shell::say;
 use std::process::{Child, Command};
@@ -25,7 +25,7 @@ pub(super) fn run() -> Result<(), String> {
     let loops = BusyLoops::start()?;
     loads.mark()?;
     sleep(BUSY);
-    let gap = loads.mark()?.iter().map(super::load::Mark::gap).max().unwrap_or(0);
+    let gap = loads.mark()?.iter().map(super::harness::load::Mark::gap).max().unwrap_or(0);
     let after = Metadata::of(&cluster)?;
     let count = loops.0.len();
     drop(loops);

@@ -3,8 +3,8 @@
 //! the classic group protocol and with that of streams groups.
 
 use super::Extent;
-use super::members::Cluster;
-use super::packages::jars;
+use super::harness::members::Cluster;
+use super::harness::packages::jars;
 use crate::clock::sleep;
 use crate::shell::{capture, root, say};
 use std::fs::File;

@@ -10,7 +10,7 @@ pub(super) fn run() -> Result<(), String> {
     // These mostly wait for windows to close.
     let outcomes = std::thread::scope(|scope| {
         let tests = WITHOUT_JVM.map(|name| scope.spawn(|| test(name)));
-        tests.map(super::threads::join).to_vec()
+        tests.map(super::harness::threads::join).to_vec()
     });
     all_passed(outcomes)
 }
@@ -28,7 +28,7 @@ fn test(name: &str) -> Result<(), String> {
     let environment = ["OTTLA=target/debug/ottla", "PYTHONPATH=tests/interop/uses"];
     let python = match name {
         // Its workers are share consumers of librdkafka.
-        "notifications" => super::packages::environment("confluent")?.to_string_lossy().into_owned(),
+        "notifications" => super::harness::packages::environment("confluent")?.to_string_lossy().into_owned(),
         _ => "python3".to_owned(),
     };
     shell::run(

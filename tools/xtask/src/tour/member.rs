@@ -2,7 +2,7 @@
 
 use super::TOPIC;
 use crate::shell::{root, run_quietly};
-use crate::test::node::Node;
+use crate::test::harness::node::Node;
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::path::PathBuf;

@@ -10,7 +10,7 @@ mod proof;
 
 use crate::clock::sleep;
 use crate::shell::{capture, has, say};
-use crate::test::node::Node;
+use crate::test::harness::node::Node;
 pub(crate) use input::Input;
 use input::InputLine;
 use member::Member;

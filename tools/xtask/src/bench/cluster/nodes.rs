@@ -5,7 +5,7 @@ use crate::bench::load::Target;
 use crate::bench::{BEFORE, empty, ottla, program};
 use crate::clock::{now, sleep};
 use crate::shell::capture;
-use crate::test::members::{free_addresses, number_after};
+use crate::test::harness::members::{free_addresses, number_after};
 use std::fs::File;
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};

@@ -1,8 +1,8 @@
 //! Every client reads a compacted, a trimmed and a transactional topic: from the start, and from a time.
 
 use crate::shell::{capture, root};
-use crate::test::node::Node;
-use crate::test::packages::{environment, jars, package};
+use crate::test::harness::node::Node;
+use crate::test::harness::packages::{environment, jars, package};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::Command;

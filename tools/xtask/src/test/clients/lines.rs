@@ -3,7 +3,7 @@
 use super::matrix::Column;
 use crate::clock::sleep;
 use crate::shell::{capture, root, run_quietly};
-use crate::test::node::cli;
+use crate::test::harness::node::cli;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;

@@ -2,7 +2,7 @@
 //! outside a folder `tests` are also type-checked.
 
 use crate::shell::{capture, root, run_quietly, say};
-use crate::test::packages::{environment, go, node_project};
+use crate::test::harness::packages::{environment, go, node_project};
 use std::path::Path;
 
 const EXEMPT: &str = "tests/interop/lint/exempt.txt";
@@ -18,7 +18,7 @@ pub(crate) fn check() -> Result<(), String> {
         listed.split('\0').filter(is_checked).filter(|file| root().join(file).is_file()).collect();
     check_python(&with_extension(&files, &["py"]))?;
     check_javascript(&with_extension(&files, &["js", "mjs", "cjs"]))?;
-    crate::test::needs::require("actionlint")?;
+    crate::test::harness::needs::require("actionlint")?;
     run_quietly("actionlint", &[])?;
     go(&["vet", "./..."])?;
     match capture("gofmt", &["-l", "tests/interop/go"])?.trim() {

@@ -12,10 +12,10 @@ mod schemas;
 mod secure;
 mod tools;
 
-use super::kafka::Kafka;
-use super::node::Node;
-use super::packages::{environment, go_programs, jars, package};
-use super::threads::join;
+use super::harness::kafka::Kafka;
+use super::harness::node::Node;
+use super::harness::packages::{environment, go_programs, jars, package};
+use super::harness::threads::join;
 use super::{script, unit};
 use crate::shell::{capture, root, say};
 use matrix::Column;

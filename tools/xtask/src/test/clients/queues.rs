@@ -1,8 +1,8 @@
 //! The share consumers of Java and librdkafka, with key order, back-off and dead letters.
 
-use super::super::node::Node;
-use super::super::packages::{environment, jars};
 use crate::shell::{capture, say};
+use crate::test::harness::node::Node;
+use crate::test::harness::packages::{environment, jars};
 
 /// The records that both programs reject.
 const REJECTED: [&str; 6] = ["1003", "1503", "2003", "2503", "3", "503"];

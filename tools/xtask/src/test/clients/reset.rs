@@ -1,8 +1,8 @@
 //! Offsets of a group with members: unmodified clients continue where `ottla group reset --live` says.
 
-use super::super::node::Node;
 use crate::clock::{now, sleep};
 use crate::shell::{root, say};
+use crate::test::harness::node::Node;
 use std::fs::File;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};

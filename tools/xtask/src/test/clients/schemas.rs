@@ -1,8 +1,8 @@
 //! Serializers of other registries' clients, against the registry of the node.
 
-use super::super::node::Node;
-use super::super::packages::environment;
 use crate::shell::{capture, say};
+use crate::test::harness::node::Node;
+use crate::test::harness::packages::environment;
 
 /// Formats, by where the id of the schema is.
 const EXPECTED: [&str; 6] = [

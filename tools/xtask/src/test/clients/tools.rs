@@ -2,7 +2,7 @@
 
 use super::jars;
 use crate::shell::{capture, root};
-use crate::test::node::Node;
+use crate::test::harness::node::Node;
 use std::fmt::Write as _;
 use std::io::Write as _;
 use std::net::TcpStream;

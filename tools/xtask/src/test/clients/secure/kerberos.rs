@@ -2,7 +2,7 @@
 
 use super::{OTTLA, empty_directory, fails, write};
 use crate::shell::{capture, locate, say};
-use crate::test::members::free_addresses;
+use crate::test::harness::members::free_addresses;
 use std::process::{Child, Command, Stdio};
 
 const REALM: &str = "OTTLA.TEST";

@@ -7,9 +7,9 @@ mod tools;
 
 use super::join;
 use crate::shell::{capture, root, say};
-use crate::test::members::free_addresses;
-use crate::test::node::{self, Node};
-use crate::test::packages::{environment, jars, package};
+use crate::test::harness::members::free_addresses;
+use crate::test::harness::node::{self, Node};
+use crate::test::harness::packages::{environment, jars, package};
 use issuer::Issuer;
 use kerberos::Kdc;
 use std::io::Write as _;

@@ -3,7 +3,7 @@
 use super::{Admin, OTTLA, fails, make_files, write};
 use crate::clock::{now, sleep};
 use crate::shell::{capture, say};
-use crate::test::packages::jars;
+use crate::test::harness::packages::jars;
 use std::time::Duration;
 
 const ACLS: &str = "org.apache.kafka.tools.AclCommand";

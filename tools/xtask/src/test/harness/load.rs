@@ -11,7 +11,7 @@ use std::process::{Child, ChildStdout, Command, Stdio};
 use std::time::Duration;
 
 /// Partitions of each topic that is written to.
-pub(super) const PARTITIONS: usize = 3;
+pub(crate) const PARTITIONS: usize = 3;
 /// Writes count as interrupted if nothing was acknowledged for this many milliseconds.
 const STANDS_STILL: u64 = 500;
 /// How long writes may be interrupted after a fault has ended.
@@ -19,16 +19,16 @@ const TIMEOUT: Duration = Duration::from_secs(180);
 
 /// The clients that write, each to its own topic.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Client {
+pub(crate) enum Client {
     Librdkafka,
     Java,
     Kafkajs,
 }
 
 impl Client {
-    pub(super) const ALL: [Self; 3] = [Self::Librdkafka, Self::Java, Self::Kafkajs];
+    pub(crate) const ALL: [Self; 3] = [Self::Librdkafka, Self::Java, Self::Kafkajs];
 
-    pub(super) const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Librdkafka => "librdkafka",
             Self::Java => "Java",
@@ -36,7 +36,7 @@ impl Client {
         }
     }
 
-    pub(super) const fn topic(self) -> &'static str {
+    pub(crate) const fn topic(self) -> &'static str {
         match self {
             Self::Librdkafka => "survivor",
             Self::Java => "survivor-java",
@@ -76,10 +76,10 @@ impl Client {
 }
 
 /// The results of a client at a mark.
-pub(super) struct Mark {
+pub(crate) struct Mark {
     /// Times between acknowledgements in milliseconds, by partition.
     gaps: Vec<u64>,
-    pub(super) failures: u64,
+    pub(crate) failures: u64,
 }
 
 impl Mark {
@@ -90,7 +90,7 @@ impl Mark {
         Some(Self { gaps, failures: words.nth(1)?.parse().ok()? })
     }
 
-    pub(super) fn gap(&self) -> u64 {
+    pub(crate) fn gap(&self) -> u64 {
         self.gaps.iter().copied().max().unwrap_or(0)
     }
 }
@@ -167,11 +167,11 @@ impl Drop for Load {
 }
 
 /// Clients that write at the same time.
-pub(super) struct Loads(Vec<Load>);
+pub(crate) struct Loads(Vec<Load>);
 
 impl Loads {
     /// Starts them on topics that are there, and waits until all have written.
-    pub(super) fn start(lane: &str, clients: &[Client], bootstrap: &str) -> Result<Self, String> {
+    pub(crate) fn start(lane: &str, clients: &[Client], bootstrap: &str) -> Result<Self, String> {
         let loads: Result<_, _> =
             clients.iter().map(|client| Load::start(*client, lane, bootstrap)).collect();
         let mut loads = Self(loads?);
@@ -181,12 +181,12 @@ impl Loads {
     }
 
     /// How long the writes of each stood still at most since the last mark.
-    pub(super) fn mark(&mut self) -> Result<Vec<Mark>, String> {
+    pub(crate) fn mark(&mut self) -> Result<Vec<Mark>, String> {
         self.0.iter_mut().map(Load::mark).collect()
     }
 
     /// Until all have written to every partition for a second.
-    pub(super) fn wait_until_written(&mut self) -> Result<(), String> {
+    pub(crate) fn wait_until_written(&mut self) -> Result<(), String> {
         let (start, mut good) = (now(), 0);
         while good < 10 {
             sleep(Duration::from_millis(100));
@@ -202,7 +202,7 @@ impl Loads {
     }
 
     /// Fails if a client has reported a failure.
-    pub(super) fn no_failures(&mut self) -> Result<(), String> {
+    pub(crate) fn no_failures(&mut self) -> Result<(), String> {
         for (mark, load) in self.mark()?.iter().zip(&self.0) {
             if mark.failures > 0 {
                 let complaints = std::fs::read_to_string(&load.log).unwrap_or_default();
@@ -215,13 +215,13 @@ impl Loads {
     }
 
     /// Stops them; what they were promised.
-    pub(super) fn end(self) -> Result<Vec<Written>, String> {
+    pub(crate) fn end(self) -> Result<Vec<Written>, String> {
         self.0.into_iter().map(Load::end).collect()
     }
 }
 
 /// What a client was promised.
-pub(super) struct Written {
+pub(crate) struct Written {
     topic: &'static str,
     /// Lines of each partition.
     counts: Vec<usize>,
@@ -244,13 +244,13 @@ impl Written {
 }
 
 /// Checks what clients were promised; how many lines those are.
-pub(super) fn check(written: &[Written], bootstrap: &str) -> Result<usize, String> {
+pub(crate) fn check(written: &[Written], bootstrap: &str) -> Result<usize, String> {
     written.iter().try_for_each(|written| written.check(bootstrap))?;
     Ok(written.iter().map(Written::lines).sum())
 }
 
 /// Creates the topic of each client.
-pub(super) fn create_topics(cluster: &Cluster, clients: &[Client], more: &[&str]) -> Result<(), String> {
+pub(crate) fn create_topics(cluster: &Cluster, clients: &[Client], more: &[&str]) -> Result<(), String> {
     let partitions = PARTITIONS.to_string();
     for client in clients {
         let create = ["topic", "create", client.topic(), "-p", &partitions];

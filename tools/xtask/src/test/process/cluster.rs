@@ -2,16 +2,16 @@
 //! write all the time. At the end every acknowledged line is there exactly once and in order. How long writes stood
 //! still is printed per fault and client, and not asserted.
 
-use super::Extent;
 use super::leaders::Oracle;
-use super::load::{Client, Loads, Mark, PARTITIONS, check, create_topics};
-use super::members::{Cluster, number_after};
 use crate::clock::{now, sleep};
 use crate::shell::say;
+use crate::test::Extent;
+use crate::test::harness::load::{Client, Loads, Mark, PARTITIONS, check, create_topics};
+use crate::test::harness::members::{Cluster, number_after};
 use std::time::{Duration, Instant};
 
 /// How often a node is killed in an ordinary run and in a long one.
-pub(super) const KILLS: [usize; 2] = [8, 60];
+pub(crate) const KILLS: [usize; 2] = [8, 60];
 /// How often a node is stopped for a while.
 const PAUSES: usize = 3;
 /// How much longer a node is paused than the others need to take over its partitions.
@@ -24,14 +24,14 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 /// The topic whose leaders are checked.
 const TOPIC: &str = Client::Librdkafka.topic();
 /// What every topic of a cluster of three has.
-pub(super) const SAFE: [&str; 4] = ["-r", "3", "-c", "min.insync.replicas=2"];
+pub(crate) const SAFE: [&str; 4] = ["-r", "3", "-c", "min.insync.replicas=2"];
 
 /// Runs this lane only, with the given number of kills or the given part.
 pub(crate) fn alone(what: Option<&str>) -> Result<(), String> {
     crate::cargo::build(crate::cargo::Stage::Broker)?;
     match what {
         Some("grow") => return super::grow::run(),
-        Some("starved") => return super::starved::run(),
+        Some("starved") => return crate::test::starved::run(),
         Some("outage") => return super::outage::run(Extent::Ordinary),
         Some("full-disk") => return super::full_disk::run_all(),
         Some(_) | None => {}
@@ -42,12 +42,12 @@ pub(crate) fn alone(what: Option<&str>) -> Result<(), String> {
     };
     run(kills)?;
     super::grow::run()?;
-    super::starved::run()?;
+    crate::test::starved::run()?;
     super::outage::run(Extent::Ordinary)
 }
 
 /// All faults, `kills` of the first kind.
-pub(super) fn run(kills: usize) -> Result<(), String> {
+pub(crate) fn run(kills: usize) -> Result<(), String> {
     let mut cluster = Cluster::start("cluster", 3)?;
     create_topics(&cluster, &Client::ALL, &SAFE)?;
     let mut loads = Loads::start("cluster", &Client::ALL, &cluster.bootstrap())?;
@@ -130,14 +130,14 @@ impl Fault {
 }
 
 /// The place of the node that is the active controller.
-pub(super) fn controller(cluster: &Cluster) -> Result<usize, String> {
+pub(crate) fn controller(cluster: &Cluster) -> Result<usize, String> {
     let output = cluster.cli(&["cluster", "info", "--output", "json"])?;
     let id = number_after(&output, "\"controller\":").ok_or_else(|| format!("no controller in {output}"))?;
     cluster.index_of(id)
 }
 
 /// The place of the node that leads a partition.
-pub(super) fn leader(cluster: &Cluster, partition: usize) -> Result<usize, String> {
+pub(crate) fn leader(cluster: &Cluster, partition: usize) -> Result<usize, String> {
     let output = cluster.cli(&["topic", "describe", TOPIC, "--output", "json"])?;
     let from = output.split(&format!("\"partition\":{partition},")).nth(1).unwrap_or_default();
     let id =
@@ -159,7 +159,7 @@ fn role(cluster: &Cluster, at: usize) -> Result<String, String> {
 }
 
 /// Waits until all other nodes report another leader for this node's partitions; returns how long that took.
-pub(super) fn taken_over(oracles: &mut [Oracle], victim: usize) -> Result<Duration, String> {
+pub(crate) fn taken_over(oracles: &mut [Oracle], victim: usize) -> Result<Duration, String> {
     let (start, gone) = (now(), i32::try_from(victim + 1).unwrap_or(0));
     loop {
         let output: Result<Vec<_>, _> = oracles.iter_mut().map(|oracle| oracle.leaders(TOPIC)).collect();
@@ -174,7 +174,7 @@ pub(super) fn taken_over(oracles: &mut [Oracle], victim: usize) -> Result<Durati
 }
 
 /// Waits until every replica is in sync; how long that took.
-pub(super) fn whole(cluster: &Cluster) -> Result<Duration, String> {
+pub(crate) fn whole(cluster: &Cluster) -> Result<Duration, String> {
     let start = now();
     loop {
         let output = cluster.cli(&["cluster", "info", "--output", "json"]);
@@ -257,13 +257,13 @@ impl Table {
 }
 
 /// The titles of the columns of `gaps`.
-pub(super) fn gap_titles(clients: &[Client]) -> String {
+pub(crate) fn gap_titles(clients: &[Client]) -> String {
     let titles: Vec<_> = clients.iter().map(|client| format!("{} stood still, ms", client.name())).collect();
     titles.join(" | ")
 }
 
 /// How long the writes of each client stood still, as columns.
-pub(super) fn gaps(marks: &[Mark]) -> String {
+pub(crate) fn gaps(marks: &[Mark]) -> String {
     let gaps: Vec<_> = marks.iter().map(|mark| mark.gap().to_string()).collect();
     gaps.join(" | ")
 }

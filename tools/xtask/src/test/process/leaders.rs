@@ -12,17 +12,17 @@ const METADATA: i16 = 3;
 const VERSION: i16 = 1;
 
 /// A connection to a node.
-pub(super) struct Oracle(TcpStream);
+pub(crate) struct Oracle(TcpStream);
 
 impl Oracle {
-    pub(super) fn of(address: &str) -> Result<Self, String> {
+    pub(crate) fn of(address: &str) -> Result<Self, String> {
         let stream = TcpStream::connect(address).map_err(|error| format!("{address}: {error}"))?;
         stream.set_read_timeout(Some(TIMEOUT)).map_err(|error| error.to_string())?;
         Ok(Self(stream))
     }
 
     /// The leader of each partition of a topic; −1 where there is none.
-    pub(super) fn leaders(&mut self, topic: &str) -> Result<Vec<i32>, String> {
+    pub(crate) fn leaders(&mut self, topic: &str) -> Result<Vec<i32>, String> {
         let failed = |error: std::io::Error| error.to_string();
         self.0.write_all(&question(topic)).map_err(failed)?;
         let mut size = [0; 4];

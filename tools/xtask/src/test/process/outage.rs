@@ -1,10 +1,10 @@
 //! Power failures of a whole cluster at once, on real files. A topic with `flushed` durability must not lose
 //! acknowledged records; one with `replicated` must lose some, or the test has no effect. Needs root.
 
-use super::Extent;
-use super::members::Cluster;
 use super::power::{Volume, check, consume, produce};
 use crate::shell::{capture, say};
+use crate::test::Extent;
+use crate::test::harness::members::Cluster;
 
 /// Number of power failures per durability, in an ordinary run and in a long one.
 const CUTS: [usize; 2] = [5, 40];
@@ -13,7 +13,7 @@ const LINES: usize = 40;
 const VOLUME_MIB: u64 = 256;
 const TOPIC: &str = "kept";
 
-pub(super) fn run(extent: Extent) -> Result<(), String> {
+pub(crate) fn run(extent: Extent) -> Result<(), String> {
     let cuts = extent.choose(CUTS[0], CUTS[1]);
     let flushed = outages("flushed", cuts)?;
     if flushed > 0 {

@@ -12,7 +12,7 @@ pub(crate) fn free_addresses(count: usize) -> Result<Vec<String>, String> {
     if free.len() == count { Ok(free) } else { Err("there are not enough free ports".into()) }
 }
 
-pub(super) fn free_address() -> Result<String, String> {
+pub(crate) fn free_address() -> Result<String, String> {
     Ok(free_addresses(1)?.remove(0))
 }
 

@@ -1,15 +1,15 @@
 //! Follows the section "After a power failure" of `docs/operating/recovery.md`, with records that only the journal has. Needs root.
 
-use super::node::{Node, offline};
 use super::power::{Volume, consume, produce, produce_singly};
 use crate::shell::say;
+use crate::test::harness::node::{Node, offline};
 use std::ops::Range;
 
 /// An idle journal is drained, so a slow machine may cut the power too late.
 const ATTEMPTS: usize = 20;
 const LINES: usize = 200;
 
-pub(super) fn run() -> Result<(), String> {
+pub(crate) fn run() -> Result<(), String> {
     let volume = Volume::create("power-journal", 256)?;
     let mut node = Node::start_in(volume.mount.join("data"), &[])?;
     let data = node.data().to_string_lossy().into_owned();

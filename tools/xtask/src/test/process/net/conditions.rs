@@ -10,23 +10,23 @@ use std::time::Duration;
 
 /// One end of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::test) enum End {
+pub(crate) enum End {
     Node(i32),
     /// All clients are one.
     Clients,
 }
 
 /// From one end to another.
-pub(in crate::test) type Direction = (End, End);
+pub(crate) type Direction = (End, End);
 
 /// The conditions in one direction.
 #[derive(Clone, Copy, Default)]
-pub(in crate::test) struct LinkConditions {
-    pub(in crate::test) is_cut: bool,
+pub(crate) struct LinkConditions {
+    pub(crate) is_cut: bool,
     /// From at least to at most so long.
-    pub(in crate::test) delay: (Duration, Duration),
+    pub(crate) delay: (Duration, Duration),
     /// On each connection.
-    pub(in crate::test) bytes_per_second: Option<u64>,
+    pub(crate) bytes_per_second: Option<u64>,
 }
 
 /// The conditions of the whole network.
@@ -139,10 +139,10 @@ impl NetworkState {
 }
 
 /// Draws from a seed (SplitMix64).
-pub(in crate::test) struct Rng(u64);
+pub(crate) struct Rng(u64);
 
 impl Rng {
-    pub(in crate::test) const fn new(seed: u64) -> Self {
+    pub(crate) const fn new(seed: u64) -> Self {
         Self(seed)
     }
 
@@ -154,12 +154,12 @@ impl Rng {
     }
 
     /// Below a bound that is not zero.
-    pub(in crate::test) fn below(&mut self, bound: usize) -> usize {
+    pub(crate) fn below(&mut self, bound: usize) -> usize {
         let bound = u64::try_from(bound).unwrap_or(u64::MAX);
         usize::try_from(self.next() % bound).unwrap_or(0)
     }
 
-    pub(in crate::test) fn between(&mut self, (least, most): (Duration, Duration)) -> Duration {
+    pub(crate) fn between(&mut self, (least, most): (Duration, Duration)) -> Duration {
         let span = usize::try_from(most.saturating_sub(least).as_micros()).unwrap_or(0);
         least + Duration::from_micros(u64::try_from(self.below(span + 1)).unwrap_or(0))
     }

@@ -1,34 +1,34 @@
 //! The lanes of an ordinary run.
 
-use super::{
+use crate::cargo::Stage;
+use crate::test::{
     Extent, clients, console, differential, install, manual, mirrors, process, script, sim, sql, starved,
     streams, unit, uses,
 };
-use crate::cargo::Stage;
 
 /// Tests that run together, in one process.
-pub(super) struct Lane {
-    pub(super) name: &'static str,
-    pub(super) what: &'static str,
-    /// Names from [`super::needs`], separated by spaces.
-    pub(super) needs: &'static str,
+pub(in crate::test) struct Lane {
+    pub(in crate::test) name: &'static str,
+    pub(in crate::test) what: &'static str,
+    /// Names from [`crate::test::harness::needs`], separated by spaces.
+    pub(in crate::test) needs: &'static str,
     /// Its time budget on two cores, which it shares with the other queues.
-    pub(super) minutes: u32,
+    pub(in crate::test) minutes: u32,
     /// What has to be built first.
-    pub(super) stage: Option<Stage>,
-    pub(super) queue: Queue,
-    pub(super) run: fn() -> Result<(), String>,
+    pub(in crate::test) stage: Option<Stage>,
+    pub(in crate::test) queue: Queue,
+    pub(in crate::test) run: fn() -> Result<(), String>,
 }
 
 impl Lane {
-    pub(super) fn needs(&self) -> impl Iterator<Item = &'static str> + use<> {
+    pub(in crate::test) fn needs(&self) -> impl Iterator<Item = &'static str> + use<> {
         self.needs.split_whitespace()
     }
 }
 
 /// When a lane runs, and beside which others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Queue {
+pub(in crate::test) enum Queue {
     /// Before the other queues. Busy loops would make the nodes of other lanes time out.
     First,
     /// Sessions must not expire and Kafka must not lag, so only work of a low priority runs beside these.
@@ -43,7 +43,7 @@ pub(super) enum Queue {
     Long,
 }
 
-pub(super) const LANES: &[Lane] = &[
+pub(in crate::test) const LANES: &[Lane] = &[
     Lane {
         name: "starved",
         what: "a cluster beside busy loops",

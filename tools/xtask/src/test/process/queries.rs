@@ -2,10 +2,10 @@
 
 use crate::shell::root;
 
-pub(super) const ALERTS: &str = "packaging/alerts.yml";
+pub(crate) const ALERTS: &str = "packaging/alerts.yml";
 
 /// The text between backquotes in the first column of the table of queries.
-pub(super) fn of_the_docs() -> Result<Vec<String>, String> {
+pub(crate) fn of_the_docs() -> Result<Vec<String>, String> {
     found_in("docs/operating/metrics.md", |page| {
         let table = page.split("| query |").nth(1).unwrap_or_default();
         table
@@ -17,7 +17,7 @@ pub(super) fn of_the_docs() -> Result<Vec<String>, String> {
 }
 
 /// Those of the panels, with values for Grafana's variables, and the series from which variables get their values.
-pub(super) fn of_the_dashboard() -> Result<Vec<String>, String> {
+pub(crate) fn of_the_dashboard() -> Result<Vec<String>, String> {
     found_in("packaging/dashboard.json", |json| {
         let json = json.replace("\\\"", "'").replace("$job", "ottla").replace("$__rate_interval", "1m");
         let panels = json.split("\"expr\":").skip(1).filter_map(|rest| rest.split('"').nth(1));
@@ -27,19 +27,19 @@ pub(super) fn of_the_dashboard() -> Result<Vec<String>, String> {
 }
 
 /// Each is one line that ends with a comparison and a number.
-pub(super) fn of_the_alerts() -> Result<Vec<String>, String> {
+pub(crate) fn of_the_alerts() -> Result<Vec<String>, String> {
     found_in(ALERTS, |rules| {
         rules.lines().filter_map(|line| line.trim().strip_prefix("expr: ")).map(str::to_owned).collect()
     })
 }
 
 /// What an alert compares with its threshold.
-pub(super) fn measured(alert: &str) -> &str {
+pub(crate) fn measured(alert: &str) -> &str {
     alert.rsplitn(3, ' ').last().unwrap_or(alert)
 }
 
 /// The names in a query that are no functions, operators or labels.
-pub(super) fn metrics(query: &str) -> Vec<&str> {
+pub(crate) fn metrics(query: &str) -> Vec<&str> {
     let is_in_name = |sign: char| sign.is_ascii_alphanumeric() || sign == '_';
     let (mut rest, mut names) = (query, Vec::new());
     while let Some(start) = rest.find(|sign| is_in_name(sign) || sign == '{' || sign == '[') {

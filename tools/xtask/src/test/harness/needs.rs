@@ -3,8 +3,8 @@
 use crate::shell::{has, root, run, say, succeeds};
 
 /// A program, a version or a privilege.
-pub(super) struct Need {
-    pub(super) name: &'static str,
+pub(crate) struct Need {
+    pub(crate) name: &'static str,
     /// A shell command that succeeds if it is there. By default, the name is that of a program.
     probe: Option<&'static str>,
     /// Where it comes from, in the order in which they are tried.
@@ -141,7 +141,7 @@ const NEEDS: &[Need] = &[
 ];
 
 /// Returns those of the named needs that are missing, after an attempt to install them if `installs`.
-pub(super) fn provide(names: &[&str], installs: bool) -> Vec<&'static Need> {
+pub(crate) fn provide(names: &[&str], installs: bool) -> Vec<&'static Need> {
     let mut missing: Vec<_> =
         NEEDS.iter().filter(|need| names.contains(&need.name) && !need.is_met()).collect();
     if installs {
@@ -195,7 +195,7 @@ impl Need {
         self.is_met()
     }
 
-    pub(super) fn remedy(&self) -> String {
+    pub(crate) fn remedy(&self) -> String {
         let remedy = match self.sources.last() {
             Some(Apt(packages)) => format!("as root, run `apt-get install {packages}` or use --install"),
             Some(Manual(remedy)) => (*remedy).to_owned(),
@@ -233,7 +233,7 @@ mod tests {
 
     #[test]
     fn lanes_name_only_known_needs() {
-        for name in crate::test::all_lanes().flat_map(|lane| lane.needs()) {
+        for name in crate::test::runner::all_lanes().flat_map(|lane| lane.needs()) {
             assert!(NEEDS.iter().any(|need| need.name == name), "{name}");
         }
     }

@@ -9,16 +9,16 @@
 mod conditions;
 mod proxy;
 
-pub(super) use proxy::{Listener, Net};
+pub(crate) use proxy::{Listener, Net};
 
-use super::Extent;
 use super::cluster::{SAFE, controller, gap_titles, gaps, taken_over, whole};
 use super::leaders::Oracle;
-use super::load::{Client, Loads, check, create_topics};
-use super::members::Cluster;
-use super::seeds::draw_seed;
 use crate::clock::{now, sleep};
 use crate::shell::say;
+use crate::test::Extent;
+use crate::test::harness::load::{Client, Loads, check, create_topics};
+use crate::test::harness::members::Cluster;
+use crate::test::harness::seeds::draw_seed;
 use conditions::{Direction, End, LinkConditions, Rng};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -56,8 +56,8 @@ pub(crate) fn alone(arguments: &[&str]) -> Result<(), String> {
 
 /// Every second row, starting with the first or the second depending on the seed, and the last; all of them in a long
 /// run.
-pub(super) fn lane(extent: Extent) -> Result<(), String> {
-    let seed = super::seeds::seed()?.unwrap_or_else(draw_seed);
+pub(crate) fn lane(extent: Extent) -> Result<(), String> {
+    let seed = crate::test::harness::seeds::seed()?.unwrap_or_else(draw_seed);
     let is_last = |at: usize| at + 1 == ROWS.len();
     run(seed, |at, _| extent == Extent::Long || is_last(at) || at % 2 == usize::from(seed.is_multiple_of(2)))
 }

@@ -2,12 +2,12 @@
 
 use super::lanes::Lane;
 use super::schedule::{LaneResult, run_one};
-use super::seeds::{SEED, draw_seed, seed};
 use super::slices::SLICES;
-use super::soak;
 use crate::cargo;
 use crate::clock::now;
 use crate::shell::{root, say};
+use crate::test::harness::seeds::{SEED, draw_seed, seed};
+use crate::test::soak;
 
 /// The slices that have passed, one per line, the latest last.
 const HISTORY: &str = "target/slices.txt";
@@ -98,7 +98,7 @@ mod tests {
     #[test]
     fn a_slice_that_does_not_fit_the_remaining_time_waits() {
         let slices = ["soak", "sim-node", "install", "sim-five", "sim-three"]
-            .map(|name| crate::test::find(name).unwrap());
+            .map(|name| super::super::find(name).unwrap());
         let mut ran = Vec::new();
         let left = super::fill(slices.to_vec(), 50.0, super::Options::default(), |slice| {
             ran.push(slice.name);
@@ -109,7 +109,7 @@ mod tests {
 
     #[test]
     fn slices_that_have_never_passed_come_first_and_the_latest_last() {
-        let slices = ["soak", "install", "sim-five"].map(|name| crate::test::find(name).unwrap());
+        let slices = ["soak", "install", "sim-five"].map(|name| super::super::find(name).unwrap());
         let sorted = super::by_age(&slices, "install\nremoved\nsoak\n");
         assert_eq!(Vec::from_iter(sorted.iter().map(|slice| slice.name)), ["sim-five", "install", "soak"]);
     }

@@ -30,7 +30,7 @@ const PARTS: u64 = 50;
 
 /// Which of a node's listeners is behind a door.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(in crate::test) enum Listener {
+pub(crate) enum Listener {
     Nodes,
     Clients,
 }
@@ -43,19 +43,19 @@ struct ProxiedAddress {
 }
 
 /// The proxy. Its threads end with it, or with what they connect.
-pub(in crate::test) struct Net {
+pub(crate) struct Net {
     network: Shared,
     proxied: Vec<String>,
     seed: u64,
 }
 
 impl Net {
-    pub(in crate::test) fn new(seed: u64) -> Self {
+    pub(crate) fn new(seed: u64) -> Self {
         Self { network: Shared::default(), proxied: Vec::new(), seed }
     }
 
     /// Takes calls at one address for a node's listener at another.
-    pub(in crate::test) fn open(
+    pub(crate) fn open(
         &mut self,
         door: &str,
         node: i32,
@@ -70,15 +70,15 @@ impl Net {
         Ok(())
     }
 
-    pub(in crate::test) fn set(&self, directions: &[Direction], conditions: LinkConditions) {
+    pub(crate) fn set(&self, directions: &[Direction], conditions: LinkConditions) {
         directions.iter().for_each(|direction| self.network.set(*direction, conditions));
     }
 
-    pub(in crate::test) fn tear(&self, direction: Direction) {
+    pub(crate) fn tear(&self, direction: Direction) {
         self.network.tear(direction);
     }
 
-    pub(in crate::test) fn heal(&self, ends_connections: bool) {
+    pub(crate) fn heal(&self, ends_connections: bool) {
         self.network.heal(ends_connections);
     }
 }

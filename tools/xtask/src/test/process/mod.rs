@@ -1,8 +1,21 @@
 //! Real processes: an unmodified idempotent producer writes while the broker is killed again and again. At the
 //! end every line is there exactly once and in order.
 
+pub(crate) mod cluster;
+mod failing_disk;
+mod full_disk;
+pub(crate) mod grey;
+mod grow;
+mod journal;
+mod leaders;
+pub(crate) mod metrics;
+pub(crate) mod net;
+mod outage;
+mod power;
+mod queries;
+
 use super::Extent;
-use super::node::Node;
+use super::harness::node::Node;
 use crate::clock::sleep;
 use crate::shell::{capture, say};
 use std::io::Write;
@@ -14,33 +27,33 @@ const KILLS: [usize; 2] = [25, 200];
 /// Lines per interval between two kills.
 const LINES: usize = 200;
 
-pub(super) fn run() -> Result<(), String> {
+pub(crate) fn run() -> Result<(), String> {
     side_by_side(&[
-        &|| super::cluster::run(super::cluster::KILLS[0]).and_then(|()| super::grow::run()),
-        &|| super::net::lane(Extent::Ordinary),
+        &|| cluster::run(cluster::KILLS[0]).and_then(|()| grow::run()),
+        &|| net::lane(Extent::Ordinary),
         &|| disks(Extent::Ordinary),
     ])?;
-    super::grey::lane(Extent::Ordinary)?;
+    grey::lane(Extent::Ordinary)?;
     hostile()?;
-    super::metrics::run()?;
+    metrics::run()?;
     crate::tour::take(&crate::tour::Input::choose(&[])?)
 }
 
 /// Kills, power losses, and full and failing disks.
-pub(super) fn disks(extent: Extent) -> Result<(), String> {
+pub(crate) fn disks(extent: Extent) -> Result<(), String> {
     kill_loop(extent.choose(KILLS[0], KILLS[1]))?;
-    super::power::run_all(extent)?;
-    super::journal::run()?;
-    super::full_disk::run_all()?;
-    super::failing_disk::run_all(extent)?;
-    super::outage::run(extent)
+    power::run_all(extent)?;
+    journal::run()?;
+    full_disk::run_all()?;
+    failing_disk::run_all(extent)?;
+    outage::run(extent)
 }
 
 /// The parts that mostly wait: for sessions to end, for clients to return, and for file systems.
 fn side_by_side(parts: &[&(dyn Fn() -> Result<(), String> + Sync)]) -> Result<(), String> {
     std::thread::scope(|scope| {
         let parts: Vec<_> = parts.iter().map(|part| scope.spawn(part)).collect();
-        let ends = parts.into_iter().map(super::threads::join);
+        let ends = parts.into_iter().map(super::harness::threads::join);
         // All of them finish before one fails the lane.
         ends.collect::<Vec<_>>().into_iter().collect()
     })

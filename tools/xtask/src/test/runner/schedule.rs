@@ -2,9 +2,9 @@
 //! that those with real nodes leave.
 
 use super::lanes::{Lane, Queue};
-use super::threads::{in_parallel, join};
 use crate::clock::now;
 use crate::shell::{command, root, say};
+use crate::test::harness::threads::{in_parallel, join};
 use std::fs::File;
 use std::path::PathBuf;
 use std::process::Stdio;

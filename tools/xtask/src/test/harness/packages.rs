@@ -6,7 +6,7 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 
 /// A lane fetches what it needs itself if this has not run.
-pub(super) fn fetch_all() -> Result<(), String> {
+pub(crate) fn fetch_all() -> Result<(), String> {
     let fetched = [
         jars("kafka.xml", "kafka").map(drop),
         jars("tools.xml", "tools").map(drop),
@@ -38,7 +38,7 @@ fn lock(name: &str) -> Result<File, String> {
 }
 
 /// The jars of a Maven project in `tests/interop/java`, as a class path.
-pub(super) fn jars(pom: &str, name: &str) -> Result<String, String> {
+pub(crate) fn jars(pom: &str, name: &str) -> Result<String, String> {
     let project = format!("tests/interop/java/{pom}");
     let target = fetched(name, &project, |dir| {
         let output = format!("-DoutputDirectory={}", dir.display());
@@ -61,7 +61,7 @@ pub(super) fn jars(pom: &str, name: &str) -> Result<String, String> {
 }
 
 /// A Python with the packages of a list in `tests/interop/python`.
-pub(super) fn environment(name: &str) -> Result<PathBuf, String> {
+pub(crate) fn environment(name: &str) -> Result<PathBuf, String> {
     let requirements = format!("tests/interop/python/{name}.txt");
     let environment = fetched(name, &requirements, |dir| {
         capture("python3", &["-m", "venv", &dir.to_string_lossy()])?;
@@ -72,12 +72,12 @@ pub(super) fn environment(name: &str) -> Result<PathBuf, String> {
 }
 
 /// A program of `tests/interop/js`, beside the packages that it needs: node looks for them there.
-pub(super) fn package(script: &str) -> Result<PathBuf, String> {
+pub(crate) fn package(script: &str) -> Result<PathBuf, String> {
     Ok(node_project("js")?.join(script))
 }
 
 /// A copy of a folder of `tests/interop` with the packages of its `package.json`.
-pub(super) fn node_project(name: &str) -> Result<PathBuf, String> {
+pub(crate) fn node_project(name: &str) -> Result<PathBuf, String> {
     let list = format!("tests/interop/{name}/package.json");
     let project = fetched(name, &list, |dir| {
         copy(&root().join(&list), &dir.join("package.json"))?;
@@ -98,7 +98,7 @@ pub(super) fn node_project(name: &str) -> Result<PathBuf, String> {
 }
 
 /// Builds the programs of `tests/interop/go`, and returns their folder.
-pub(super) fn go_programs() -> Result<PathBuf, String> {
+pub(crate) fn go_programs() -> Result<PathBuf, String> {
     let dir = root().join("target/clients/go");
     go(&["build", "-o", &format!("{}/", dir.display()), "./sarama", "./kafka-go"])?;
     go(&["build", "-modfile=sarama-1.38.mod", "-o", &dir.join("sarama-1.38").to_string_lossy(), "./sarama"])?;
@@ -106,7 +106,7 @@ pub(super) fn go_programs() -> Result<PathBuf, String> {
 }
 
 /// Runs Go in `tests/interop/go`. From 1.21 on, Go downloads the toolchain that `go.mod` names.
-pub(super) fn go(arguments: &[&str]) -> Result<String, String> {
+pub(crate) fn go(arguments: &[&str]) -> Result<String, String> {
     capture(
         "env",
         &[&["GOTOOLCHAIN=auto", "CGO_ENABLED=0", "go", "-C", "tests/interop/go"], arguments].concat(),
@@ -115,7 +115,7 @@ pub(super) fn go(arguments: &[&str]) -> Result<String, String> {
 }
 
 /// The console's tests, beside the packages that they need.
-pub(super) fn console() -> Result<PathBuf, String> {
+pub(crate) fn console() -> Result<PathBuf, String> {
     let tests = root().join("crates/console/tests");
     let target = fetched("console", "crates/console/tests/package-lock.json", |dir| {
         for name in ["package.json", "package-lock.json"] {

@@ -16,20 +16,20 @@ const LOG_LEVEL: &str = "-Dlog4j2.level=INFO";
 const START_TENTHS: usize = 600;
 
 /// A running Kafka.
-pub(super) struct Kafka {
+pub(crate) struct Kafka {
     child: Child,
     /// Where clients connect.
-    pub(super) address: String,
+    pub(crate) address: String,
 }
 
 impl Kafka {
     /// Fetches Kafka, formats a directory and starts a node with these settings, each `key=value`.
-    pub(super) fn start(name: &str, settings: &[String]) -> Result<Self, String> {
+    pub(crate) fn start(name: &str, settings: &[String]) -> Result<Self, String> {
         Self::start_from(&jars("kafka.xml", "kafka")?, name, settings)
     }
 
     /// The same with Kafka 3.9, the last release that has the old versions of APIs.
-    pub(super) fn start_old(name: &str, settings: &[String]) -> Result<Self, String> {
+    pub(crate) fn start_old(name: &str, settings: &[String]) -> Result<Self, String> {
         Self::start_from(&jars("kafka-3.9.xml", "kafka-3.9")?, name, settings)
     }
 

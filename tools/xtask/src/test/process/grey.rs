@@ -1,8 +1,9 @@
 //! Half-broken nodes under Java and librdkafka clients, by `tests/interop/grey`. Needs root.
 
-use super::releases::build_release;
-use super::{Extent, packages};
 use crate::shell::{self, capture, say};
+use crate::test::Extent;
+use crate::test::harness::packages;
+use crate::test::harness::releases::build_release;
 
 /// The nodes, `min.insync.replicas`, and the faults in turn.
 const ORDINARY: &str = "5 2 hung-controller isolated clock-ahead";
@@ -14,7 +15,7 @@ const LONG: [&str; 4] = [
     "5 1 very-slow-disk small-mtu cut-pair",
 ];
 
-pub(super) fn lane(extent: Extent) -> Result<(), String> {
+pub(crate) fn lane(extent: Extent) -> Result<(), String> {
     let mut runs = [ORDINARY].into_iter().chain(LONG.into_iter().filter(|_| extent == Extent::Long));
     runs.try_for_each(|arguments| run(&arguments.split(' ').collect::<Vec<_>>()))
 }
@@ -25,7 +26,7 @@ pub(crate) fn alone(arguments: &[&str]) -> Result<(), String> {
 }
 
 /// Ten times as much history as a disk holds, on the release build.
-pub(super) fn long_history() -> Result<(), String> {
+pub(crate) fn long_history() -> Result<(), String> {
     for package in ["ottla-cli", "ottla-sql"] {
         shell::run("cargo", &["build", "--quiet", "--locked", "--release", "--package", package])?;
     }
@@ -33,13 +34,13 @@ pub(super) fn long_history() -> Result<(), String> {
 }
 
 /// Three nodes from the manual's file, under the faults of ordinary operation.
-pub(super) fn defaults() -> Result<(), String> {
+pub(crate) fn defaults() -> Result<(), String> {
     let python = packages::environment("confluent")?;
     run_script(&python.to_string_lossy(), ["tests/interop/grey/defaults.py", "target/debug/ottla"], &[])
 }
 
 /// A rolling upgrade from the previous release, and its rollback.
-pub(super) fn upgrade() -> Result<(), String> {
+pub(crate) fn upgrade() -> Result<(), String> {
     let (python, earlier) = (packages::environment("confluent")?, build_release("d4fe6076", "cli", "ottla")?);
     run_script(
         &python.to_string_lossy(),

@@ -1,10 +1,10 @@
 //! A disk that producers fill, under one node and under three: ext4 in an image, and a real idempotent client. Needs root.
 
-use super::members::Cluster;
-use super::node::{Node, cli};
 use super::power::{Volume, consume, feed, produce, producer};
 use crate::clock::sleep;
 use crate::shell::{capture, run, say};
+use crate::test::harness::members::Cluster;
+use crate::test::harness::node::{Node, cli};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ const STORAGE_ERROR: &str = "Disk error when trying to access log file on disk";
 const CHANGES: usize = 60;
 const SEGMENTS: &str = "log.segment.bytes=1048576";
 
-pub(super) fn run_all() -> Result<(), String> {
+pub(crate) fn run_all() -> Result<(), String> {
     let volume = Volume::create("full-disk", FULL_MIB)?;
     let mut node = Node::start_in(volume.mount.join("data"), &[SEGMENTS])?;
     fill(&volume, &node.address.clone(), || {

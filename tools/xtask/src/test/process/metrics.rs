@@ -1,10 +1,10 @@
 //! A real Prometheus scrapes a real node; every query of docs/operating/metrics.md, the dashboard and the alerts must find something.
 
-use super::node::Node;
-use super::ports::free_address;
 use super::queries;
 use crate::clock::sleep;
 use crate::shell::{capture, root, say};
+use crate::test::harness::node::Node;
+use crate::test::harness::ports::free_address;
 use std::io::Write as _;
 use std::net::TcpStream;
 use std::path::Path;

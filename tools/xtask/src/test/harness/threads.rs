@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread::ScopedJoinHandle;
 
 /// Works on `N` items at a time, and begins them in their order. The results have no order.
-pub(super) fn in_parallel<const N: usize, T: Sync, R: Send>(
+pub(crate) fn in_parallel<const N: usize, T: Sync, R: Send>(
     items: &[T],
     work: impl Fn(&T) -> R + Sync,
 ) -> Vec<R> {
@@ -15,6 +15,6 @@ pub(super) fn in_parallel<const N: usize, T: Sync, R: Send>(
 }
 
 /// Passes a panic on.
-pub(super) fn join<T>(thread: ScopedJoinHandle<'_, T>) -> T {
+pub(crate) fn join<T>(thread: ScopedJoinHandle<'_, T>) -> T {
     thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }

@@ -4,10 +4,10 @@
 //! Power failures, simulated by the file system's own shutdown call, which stops it at once without writing anything
 //! more: unflushed data is missing after the next mount, as after a real power failure. Needs root.
 
-use super::Extent;
-use super::node::Node;
 use crate::clock::{now, sleep};
 use crate::shell::{capture, root, say};
+use crate::test::Extent;
+use crate::test::harness::node::Node;
 use std::collections::HashSet;
 use std::io::Write;
 use std::path::PathBuf;
@@ -27,7 +27,7 @@ const SHUTDOWN: &str = "import fcntl,os,struct,sys
 d=os.open(sys.argv[1],os.O_RDONLY)
 fcntl.ioctl(d,0x8004587D,struct.pack('I',2))";
 
-pub(super) fn run_all(extent: Extent) -> Result<(), String> {
+pub(crate) fn run_all(extent: Extent) -> Result<(), String> {
     let cuts = extent.choose(CUTS[0], CUTS[1]);
     let flushed = cut_power("flushed", cuts)?;
     if flushed > 0 {
@@ -45,18 +45,18 @@ pub(super) fn run_all(extent: Extent) -> Result<(), String> {
 }
 
 /// A file system in an image.
-pub(super) struct Volume {
-    pub(super) image: PathBuf,
-    pub(super) mount: PathBuf,
+pub(crate) struct Volume {
+    pub(crate) image: PathBuf,
+    pub(crate) mount: PathBuf,
 }
 
 impl Volume {
-    pub(super) fn create(name: &str, mebibytes: u64) -> Result<Self, String> {
+    pub(crate) fn create(name: &str, mebibytes: u64) -> Result<Self, String> {
         Self::create_with(name, mebibytes, &[])
     }
 
     /// The same with options for `mkfs.ext4`.
-    pub(super) fn create_with(name: &str, mebibytes: u64, options: &[&str]) -> Result<Self, String> {
+    pub(crate) fn create_with(name: &str, mebibytes: u64, options: &[&str]) -> Result<Self, String> {
         let lanes = root().join("target/lanes");
         let volume = Self { image: lanes.join(format!("{name}.img")), mount: lanes.join(name) };
         std::fs::create_dir_all(&volume.mount).map_err(|error| error.to_string())?;
@@ -73,11 +73,11 @@ impl Volume {
     }
 
     /// From here on nothing reaches the image.
-    pub(super) fn cut_power(&self) -> Result<(), String> {
+    pub(crate) fn cut_power(&self) -> Result<(), String> {
         capture("python3", &["-c", SHUTDOWN, &self.mount.to_string_lossy()]).map(|_| ())
     }
 
-    pub(super) fn power_on(&self) -> Result<(), String> {
+    pub(crate) fn power_on(&self) -> Result<(), String> {
         // Lazily, because a FUSE daemon above it may still be exiting.
         capture("umount", &["-l", &self.mount.to_string_lossy()])?;
         // A mount namespace that another test created meanwhile has a copy of the mount. Until that namespace ends, mounting
@@ -92,7 +92,7 @@ impl Volume {
         self.mount()
     }
 
-    pub(super) fn free_bytes(&self) -> Result<u64, String> {
+    pub(crate) fn free_bytes(&self) -> Result<u64, String> {
         let printed = capture("df", &["--output=avail", "-B1", &self.mount.to_string_lossy()])?;
         let free = printed.lines().last().and_then(|line| line.trim().parse().ok());
         free.ok_or_else(|| format!("df prints {printed:?}"))
@@ -135,7 +135,7 @@ fn cut_power(durability: &str, cuts: usize) -> Result<usize, String> {
 }
 
 /// Counts what is missing; on a topic that promises more, nothing may be out of order or there twice either.
-pub(super) fn check(durability: &str, kept: &mut Vec<String>, found: Vec<String>) -> Result<usize, String> {
+pub(crate) fn check(durability: &str, kept: &mut Vec<String>, found: Vec<String>) -> Result<usize, String> {
     let there: HashSet<&String> = found.iter().collect();
     let lost = kept.iter().filter(|line| !there.contains(line)).count();
     if durability == "flushed" && lost == 0 && *kept != found {
@@ -167,7 +167,7 @@ impl Drop for Noise {
     }
 }
 
-pub(super) fn producer(address: &str, topic: &str, more: &[&str]) -> Result<Child, String> {
+pub(crate) fn producer(address: &str, topic: &str, more: &[&str]) -> Result<Child, String> {
     Command::new("kcat")
         .args(["-P", "-E", "-b", address, "-t", topic, "-p", "0", "-q", "-X", "enable.idempotence=true"])
         .args(more)
@@ -178,19 +178,19 @@ pub(super) fn producer(address: &str, topic: &str, more: &[&str]) -> Result<Chil
 }
 
 /// Hands lines to a producer.
-pub(super) fn feed(producer: &mut Child, lines: &[String]) -> Result<(), String> {
+pub(crate) fn feed(producer: &mut Child, lines: &[String]) -> Result<(), String> {
     let mut input = producer.stdin.take().ok_or("no input")?;
     let text: String = lines.iter().map(|line| format!("{line}\n")).collect();
     input.write_all(text.as_bytes()).map_err(|error| error.to_string())
 }
 
 /// Sends lines and waits until all of them are acknowledged.
-pub(super) fn produce(address: &str, topic: &str, lines: &[String]) -> Result<(), String> {
+pub(crate) fn produce(address: &str, topic: &str, lines: &[String]) -> Result<(), String> {
     produce_with(address, topic, lines, &[])
 }
 
 /// The same with a request for each line, and one at a time: many small flush rounds, which go through the journal.
-pub(super) fn produce_singly(address: &str, topic: &str, lines: &[String]) -> Result<(), String> {
+pub(crate) fn produce_singly(address: &str, topic: &str, lines: &[String]) -> Result<(), String> {
     produce_with(address, topic, lines, &["-X", "batch.num.messages=1", "-X", "max.in.flight=1"])
 }
 
@@ -204,7 +204,7 @@ fn produce_with(address: &str, topic: &str, lines: &[String], more: &[&str]) -> 
     Err(format!("lines were not acknowledged: {}", String::from_utf8_lossy(&ended.stderr)))
 }
 
-pub(super) fn consume(address: &str, topic: &str) -> Result<Vec<String>, String> {
+pub(crate) fn consume(address: &str, topic: &str) -> Result<Vec<String>, String> {
     let found = capture("kcat", &["-C", "-b", address, "-t", topic, "-p", "0", "-e", "-q"])?;
     Ok(found.lines().map(str::to_owned).collect())
 }

@@ -1,15 +1,15 @@
 //! A cluster of real `ottla server` processes under test, by config files as a user writes them.
 
-use super::net::{Listener, Net};
 use super::node::cli;
 pub(crate) use super::ports::free_addresses;
 use crate::shell::{capture, root};
+use crate::test::process::net::{Listener, Net};
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 /// A cluster. Its processes end with it.
-pub(super) struct Cluster {
+pub(crate) struct Cluster {
     members: Vec<Member>,
 }
 
@@ -60,12 +60,12 @@ fn voters(_: usize, backs: &[String]) -> String {
 
 impl Cluster {
     /// Starts so many nodes on empty directories, which form a cluster, and waits until all serve.
-    pub(super) fn start(name: &str, count: usize) -> Result<Self, String> {
+    pub(crate) fn start(name: &str, count: usize) -> Result<Self, String> {
         Self::start_in(&root().join("target/lanes").join(name), count, "")
     }
 
     /// The same in a directory of its own, with a line more in each config file.
-    pub(super) fn start_in(lane: &Path, count: usize, line: &str) -> Result<Self, String> {
+    pub(crate) fn start_in(lane: &Path, count: usize, line: &str) -> Result<Self, String> {
         let line = |at: usize, backs: &[String]| format!("{}\n{line}", voters(at, backs));
         let mut cluster = Self::prepare(lane, NodeAddresses::find(count)?, line)?;
         cluster.restart_all()?;
@@ -73,7 +73,7 @@ impl Cluster {
     }
 
     /// The same in the usual place, with a proxy between all nodes, and between clients and nodes.
-    pub(super) fn start_behind(name: &str, count: usize, line: &str, net: &mut Net) -> Result<Self, String> {
+    pub(crate) fn start_behind(name: &str, count: usize, line: &str, net: &mut Net) -> Result<Self, String> {
         let all_addresses = (1..).zip(NodeAddresses::find(count)?).zip(NodeAddresses::find(count)?);
         let all_addresses: Result<_, _> =
             all_addresses.map(|((id, addresses), proxied)| addresses.behind(proxied, id, net)).collect();
@@ -84,25 +84,25 @@ impl Cluster {
     }
 
     /// Starts all nodes on their directories as they are and waits until all serve.
-    pub(super) fn restart_all(&mut self) -> Result<(), String> {
+    pub(crate) fn restart_all(&mut self) -> Result<(), String> {
         let begun: Result<Vec<_>, _> = self.members.iter_mut().map(Member::spawn).collect();
         begun?.into_iter().try_for_each(StartingNode::wait)
     }
 
     /// Starts those that do not run, on their directories as they are.
-    pub(super) fn restart_gone(&mut self) -> Result<(), String> {
+    pub(crate) fn restart_gone(&mut self) -> Result<(), String> {
         let gone = self.members.iter_mut().filter(|member| member.child.is_none());
         let begun: Result<Vec<_>, _> = gone.map(Member::spawn).collect();
         begun?.into_iter().try_for_each(StartingNode::wait)
     }
 
     /// SIGKILL to all.
-    pub(super) fn kill_all(&mut self) {
+    pub(crate) fn kill_all(&mut self) {
         self.members.iter_mut().for_each(Member::kill);
     }
 
     /// Starts one node on an empty directory. Other nodes can join it later.
-    pub(super) fn start_one(name: &str, count: usize) -> Result<Self, String> {
+    pub(crate) fn start_one(name: &str, count: usize) -> Result<Self, String> {
         let lane = root().join("target/lanes").join(name);
         let mut cluster = Self::prepare(&lane, NodeAddresses::find(count)?, |at, backs| match at {
             0 => String::new(),
@@ -134,28 +134,28 @@ impl Cluster {
     }
 
     /// Takes the disk of a node that does not run.
-    pub(super) fn wipe(&self, at: usize) -> Result<(), String> {
+    pub(crate) fn wipe(&self, at: usize) -> Result<(), String> {
         std::fs::remove_dir_all(self.members[at].config.with_extension("")).map_err(|error| error.to_string())
     }
 
     /// Where clients begin: any of these.
-    pub(super) fn bootstrap(&self) -> String {
+    pub(crate) fn bootstrap(&self) -> String {
         let running = self.members.iter().filter(|member| member.child.is_some());
         running.map(|member| member.clients.as_str()).collect::<Vec<_>>().join(",")
     }
 
     /// Where clients that go by what is advertised begin.
-    pub(super) fn fronts(&self) -> String {
+    pub(crate) fn fronts(&self) -> String {
         self.members.iter().map(|member| member.front.as_str()).collect::<Vec<_>>().join(",")
     }
 
     /// Where all nodes serve clients, running or not.
-    pub(super) fn all(&self) -> impl Iterator<Item = &str> {
+    pub(crate) fn all(&self) -> impl Iterator<Item = &str> {
         self.members.iter().map(|member| member.clients.as_str())
     }
 
     /// Where all running nodes but one serve clients.
-    pub(super) fn others(&self, but: usize) -> Vec<&str> {
+    pub(crate) fn others(&self, but: usize) -> Vec<&str> {
         let others = self.members.iter().enumerate().filter(|(at, _)| *at != but);
         others
             .filter(|(_, member)| member.child.is_some())
@@ -164,29 +164,29 @@ impl Cluster {
     }
 
     /// Runs our command line against it and returns what that prints.
-    pub(super) fn cli(&self, arguments: &[&str]) -> Result<String, String> {
+    pub(crate) fn cli(&self, arguments: &[&str]) -> Result<String, String> {
         cli(&self.bootstrap(), arguments)
     }
 
     /// The index of the node with this id.
-    pub(super) fn index_of(&self, id: u64) -> Result<usize, String> {
+    pub(crate) fn index_of(&self, id: u64) -> Result<usize, String> {
         let at = usize::try_from(id).ok().and_then(|id| id.checked_sub(1));
         at.filter(|at| *at < self.members.len()).ok_or_else(|| format!("there is no node {id}"))
     }
 
     /// SIGKILL.
-    pub(super) fn kill(&mut self, at: usize) {
+    pub(crate) fn kill(&mut self, at: usize) {
         self.members[at].kill();
     }
 
     /// Any signal by its name, to a process that runs.
-    pub(super) fn signal(&self, at: usize, name: &str) -> Result<(), String> {
+    pub(crate) fn signal(&self, at: usize, name: &str) -> Result<(), String> {
         let child = self.members[at].child.as_ref().ok_or("the node does not run")?;
         capture("kill", &["-s", name, &child.id().to_string()]).map(|_| ())
     }
 
     /// What each thread of each process waits for, for a node that has gone silent.
-    pub(super) fn threads(&self) -> String {
+    pub(crate) fn threads(&self) -> String {
         let mut text = String::new();
         for child in self.members.iter().filter_map(|member| member.child.as_ref()) {
             let tasks = std::fs::read_dir(format!("/proc/{}/task", child.id()));
@@ -202,7 +202,7 @@ impl Cluster {
     }
 
     /// SIGTERM, and the drain.
-    pub(super) fn terminate(&mut self, at: usize) -> Result<(), String> {
+    pub(crate) fn terminate(&mut self, at: usize) -> Result<(), String> {
         self.signal(at, "TERM")?;
         let Some(mut child) = self.members[at].child.take() else { return Ok(()) };
         let ended = child.wait().map_err(|error| error.to_string())?;
@@ -210,7 +210,7 @@ impl Cluster {
     }
 
     /// Starts a node again on its directory as it is and waits until it serves.
-    pub(super) fn restart(&mut self, at: usize) -> Result<(), String> {
+    pub(crate) fn restart(&mut self, at: usize) -> Result<(), String> {
         self.members[at].spawn()?.wait()
     }
 }

@@ -1,11 +1,11 @@
 //! The slices of a long run. A slice named `LANE-…` extends that lane.
 
 use super::lanes::{Lane, Queue};
-use super::{
-    Extent, clients, cluster, differential, grey, install, net, process, script, sim, soak, sql, streams,
-    unit, uses,
-};
 use crate::cargo::{self, Stage};
+use crate::test::process::{cluster, grey, net};
+use crate::test::{
+    Extent, clients, differential, install, process, script, sim, soak, sql, streams, unit, uses,
+};
 
 /// Tests that take too long for every commit. Each round has new seeds.
 pub(super) struct Slice {

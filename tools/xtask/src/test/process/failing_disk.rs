@@ -1,10 +1,10 @@
 //! A device whose writes fail, and file systems on which syncfs(2) is not enough: what a node acknowledges is there after a
 //! reboot. Needs root.
 
-use super::Extent;
-use super::node::{Node, offline};
 use super::power::{Volume, consume, produce};
 use crate::shell::{capture, root, say};
+use crate::test::Extent;
+use crate::test::harness::node::{Node, offline};
 use std::path::{Path, PathBuf};
 
 const VOLUME_MIB: u64 = 128;
@@ -16,7 +16,7 @@ const PARTITIONS: usize = 40;
 const RECORD_BYTES: &str = "100000";
 const TOPIC: &str = "wide";
 
-pub(super) fn run_all(extent: Extent) -> Result<(), String> {
+pub(crate) fn run_all(extent: Extent) -> Result<(), String> {
     restart_after_failed_flush()?;
     if extent == Extent::Long {
         failing_device_below_overlayfs()?;

@@ -2,10 +2,10 @@
 //! while an idempotent client writes: what an operator does, by the commands that an operator has.
 
 use super::cluster::{gaps, whole};
-use super::load::{Client, Loads, check, create_topics};
-use super::members::Cluster;
 use crate::clock::{now, sleep};
 use crate::shell::say;
+use crate::test::harness::load::{Client, Loads, check, create_topics};
+use crate::test::harness::members::Cluster;
 use std::time::Duration;
 
 /// The client that writes.
@@ -14,7 +14,7 @@ const TOPIC: &str = CLIENT.topic();
 /// Two sessions: the controller may change in between.
 const REMOVED_WITHIN: Duration = Duration::from_secs(30);
 
-pub(super) fn run() -> Result<(), String> {
+pub(crate) fn run() -> Result<(), String> {
     let mut cluster = Cluster::start_one("grow", 5)?;
     create_topics(&cluster, &[CLIENT], &[])?;
     let mut load = Loads::start("grow", &[CLIENT], &cluster.bootstrap())?;
