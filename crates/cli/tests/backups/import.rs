@@ -356,7 +356,7 @@ fn a_batch_that_has_moved_within_a_gap_is_refused_until_it_is_repaired() {
     let records = old.records("t");
     old.stop();
     site.edit(&format!("old/t-0/{FIRST}"), |bytes| assert_eq!(std::mem::replace(&mut bytes[7], 1), 2));
-    new.says("storage import old", 1, "the next batch has the offset 1");
+    new.says("storage import old", 1, "batch at offset 1 where 2 or later must follow");
     site.says("storage repair old", 0, "");
     new.ok("storage import old");
     assert_eq!(new.records("t"), records);

@@ -66,7 +66,7 @@ fn a_lost_partition_is_restored_beside_the_newer_records_of_the_others() {
 #[test]
 fn a_single_node_recovers_records_and_offsets_after_the_loss_of_its_second_disk() {
     let site = Site::new();
-    let node = site.start("data,disk2");
+    let node = site.start_with("data,disk2", &["--set offsets.topic.num.partitions=4"]);
     node.ok("topic create t -p 4");
     node.write("t", 0..100, "saved");
     // Consecutive names have consecutive partitions of `__consumer_offsets`, so both disks have some of these groups.
