@@ -216,8 +216,9 @@ pub fn of_metadata(
     let offline = (
         "replicas",
         "Partitions without a leader",
-        "Start a broker that has all of their records. If none is left, unclean.leader.election.enable=true elects \
-         another replica, and loses the records that it lacks",
+        "Start a broker that has all of their records. If none is left, `ottla topic alter TOPIC -c \
+         unclean.leader.election.enable=true` elects another replica, and loses the records that it lacks. A backup can then \
+         restore a partition that is empty",
     );
     findings.extend(partitions(Severity::Fault, offline, &|one| one.leader.is_none()));
     let lagging = (

@@ -73,9 +73,13 @@ impl Incidents {
         acute: &mut Losses,
     ) -> Vec<Finding> {
         let (mut before, mut losses, mut skips) = (std::mem::take(&mut self.0), Vec::new(), Vec::new());
-        for TopicLag { group, topic, partitions, id, is_share, .. } in
-            topics.iter_mut().filter(|it| it.watched.is_some())
-        {
+        for TopicLag { group, topic, partitions, id, is_share, watched, .. } in topics {
+            if watched.is_none() {
+                // A restore makes the topic a mirror while it moves the group.
+                let keys = partitions.iter().map(|it| (group.clone(), (*id, it.index)));
+                self.0.extend(keys.filter_map(|key| before.remove_entry(&key)));
+                continue;
+            }
             let (mut lost, mut overtaken, mut skip) = (Vec::new(), Vec::new(), Skip::default());
             for it in partitions {
                 let key = (group.clone(), (*id, it.index));
@@ -141,10 +145,15 @@ impl Skip {
         let what = format!(
             "The group {group} has an offset beyond the log end, and would skip new records: {skipped}"
         );
-        let later = Finding::warning(
-            &what,
-            format!("Unless you have moved it back since, stop its consumers and run {resets}"),
+        let positions = Vec::from_iter(
+            self.partitions.iter().map(|(index, range)| format!("{} in {topic}-{index}", range.end)),
         );
+        let remedy = format!(
+            "Do nothing if `ottla group describe {}` shows a lower offset than {}. Otherwise stop its consumers, and run {resets}",
+            shell_word(group),
+            some_of(&positions)
+        );
+        let later = Finding::warning(&what, remedy);
         acute.extend(self.is_confirmed.then_some((subject, Some(later))));
         Some(Finding::fault(what, format!("Before its consumers start, run {resets}")))
     }

@@ -88,7 +88,8 @@ fn due(
         match present.iter().find(|own| own.topic == topic.name && own.partition == one.partition) {
             Some(own) if own.offset == offset => {}
             Some(own) if topic.is_in_use => {
-                kept.push(format!("{name} at {} (backup: {})", own.offset.0, offset.0));
+                let differs = own.offset.0 != one.offset;
+                kept.extend(differs.then(|| format!("{name} at {} (backup: {})", own.offset.0, one.offset)));
                 continue;
             }
             Some(_) | None => due.push(GroupOffset {

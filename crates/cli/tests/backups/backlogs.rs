@@ -105,7 +105,7 @@ fn an_offset_that_was_beyond_the_log_end_is_still_reported_after_a_restart() {
     eventually(|| site.path("data/losses.json").exists(), |is_saved| *is_saved);
     node.write("t", 0..150, "value");
     node.stop();
-    finds(&site.start("data"), 0, &["t-0 offsets 0 to 99", "`ottla group reset c t:0 --to 0`"]);
+    finds(&site.start("data"), 0, &["a lower offset than 100 in t-0", "`ottla group reset c t:0 --to 0`"]);
 }
 
 #[test]

@@ -52,12 +52,16 @@ fn a_lost_partition_is_restored_beside_the_newer_records_of_the_others() {
 
     let node = site.start("data,disk2");
     let settings = node.ok("config get --topic t");
+    let losses = || std::fs::read_to_string(site.path("data/losses.json")).unwrap_or_default();
+    eventually(losses, |text| text.contains("The group ahead"));
     node.says("backup restore saved --topic t --partition 2", 3, "no partition t-2");
     node.says("backup restore saved --topic t --partition 0,1", 1, "has or had records");
     node.ok("backup restore saved --topic t --partition 0");
     node.says("backup restore saved --topic t --partition 0", 0, "an earlier run has restored it");
     assert_eq!(node.ok("config get --topic t"), settings);
     assert_eq!(["ahead", "behind"].map(|group| node.committed(group)[0].offset.0), [saved, 1]);
+    // The warning would tell the operator to move the group to offset 0.
+    eventually(losses, |text| !text.contains("The group ahead"));
     node.continues("t", &records);
     node.ok("backup restore saved --topic t --partition 0 --as u");
     assert!(node.records("u").iter().eq(records.iter().filter(|line| line.starts_with("0/"))));
@@ -88,13 +92,14 @@ fn a_single_node_recovers_records_and_offsets_after_the_loss_of_its_second_disk(
     site.says("storage repair data,disk2 --last-replica all", 0, "--offsets-only");
 
     let node = site.start("data,disk2");
+    eventually(|| node.run("doctor", ""), |(_, said)| said.contains("groups may have lost their offsets"));
     let offsets = |group| Vec::from_iter(node.committed(group).iter().map(|it| (it.partition, it.offset.0)));
     let emptied = Vec::from_iter(groups.into_iter().filter(|group| !node.ok("group list").contains(group)));
     assert!(!emptied.is_empty() && emptied.len() < groups.len(), "{emptied:?}");
     node.ok(&format!("backup restore saved --topic t --partition {first}"));
     // The other lost partition uses the offsets of the backup for new records, which no group may skip.
     node.feed(&format!("produce t -p {second}"), &"new\n".repeat(50));
-    node.ok("backup restore saved --offsets-only");
+    assert!(!node.ok("backup restore saved --offsets-only").contains(&format!("t-{first} at")));
     let expected = Vec::from_iter(
         saved.iter().map(|it| (it.partition, if it.partition == second { 0 } else { it.offset.0 })),
     );

@@ -9,7 +9,21 @@ use server::ServerError;
 use std::io::ErrorKind;
 use wire::record::RecordFields;
 
+const LOST_POSITIONS: &str = "Before any client starts, run `ottla backup restore BACKUP --offsets-only` if you have a backup. Then check with \
+    `ottla group describe` that each of your groups has an offset in every partition, and set the others with \
+    `ottla group reset GROUP TOPIC:PARTITION --to beginning`. Without an offset, a group can skip all records up to its next start";
+
 impl StoppedNode {
+    /// Lets `ottla doctor` report the loss of a partition with the positions of groups. Nothing else shows which groups it had.
+    pub(super) fn record_lost_positions(&self, partition: &str) -> Result<(), ServerError> {
+        let Some((topic @ (OFFSETS_TOPIC | SHARE_STATE_TOPIC), _)) = partition.rsplit_once('-') else {
+            return Ok(());
+        };
+        let what = format!("A repair has given up records of {topic}, so groups may have lost their offsets");
+        server::record_past_loss(self.path.clone(), topic, Finding::warning(what, LOST_POSITIONS))
+            .map_err(ServerError)
+    }
+
     /// Repairs a log in the directory `at`. The gaps in a job's state get a record that makes the job fail until it is rebuilt.
     pub(super) fn repair_log(
         &mut self,
@@ -17,6 +31,7 @@ impl StoppedNode {
         filling: Filling<'_>,
         image: &Image,
     ) -> Result<(), ServerError> {
+        self.record_lost_positions(&log.name.to_string())?;
         if log.name.topic() == SCHEMAS_TOPIC {
             // The ids show only the loss of the newest schemas.
             let finding = Finding::warning(
@@ -55,9 +70,9 @@ pub(super) fn warning(image: &Image, partition: &str) -> Option<String> {
     }
     match partition.rsplit_once('-')?.0 {
         SCHEMAS_TOPIC => Some(schema_warning(image)),
-        topic @ (OFFSETS_TOPIC | SHARE_STATE_TOPIC) => Some(format!(
-            "groups may have lost their offsets in {topic}. Before their consumers start, run `ottla backup restore BACKUP --offsets-only`, or set them with `ottla group reset`"
-        )),
+        topic @ (OFFSETS_TOPIC | SHARE_STATE_TOPIC) => {
+            Some(format!("groups may have lost their offsets in {topic}. {LOST_POSITIONS}"))
+        }
         TRANSACTIONS_TOPIC => Some(format!(
             "{TRANSACTIONS_TOPIC} may have lost producer epochs. After the start, run `ottla config set --brokers {PRODUCER_ID_FLOOR_KEY}={}` and `ottla txn list --hanging`",
             image.next_producer_id.0

@@ -45,7 +45,11 @@ impl StoppedNode {
         let remedy = "fill it with `ottla backup restore --partition`, or reset its consumer groups";
         tell(Step::Repairs(loss_of_files(image, name, key, remedy)));
         dependents::warning(image, name).into_iter().for_each(|text| tell(Step::Warning(text)));
-        for at in (0..=self.more.len()).filter(|_| !how.is_dry_run) {
+        if how.is_dry_run {
+            return Ok(());
+        }
+        self.record_lost_positions(name)?;
+        for at in 0..=self.more.len() {
             self.nth_mut(at).forget(key).map_err(|error| self.failure(error))?;
         }
         Ok(())

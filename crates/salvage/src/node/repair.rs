@@ -216,6 +216,7 @@ impl StoppedNode {
                 None => super::missing::loss_of_files(image, name, *key, "reset its consumer groups"),
             }));
             if !how.is_dry_run {
+                self.record_lost_positions(name)?;
                 catalog
                     .give_up((key.topic, key.partition), self.dir.disk())
                     .map_err(|error| self.failure(error))?;
