@@ -33,7 +33,7 @@ pub(crate) struct Connect {
 }
 
 impl Connect {
-    /// The settings of a client that gives up soon: somebody is looking at the terminal.
+    /// Client settings with short timeouts, for interactive use.
     pub(crate) fn settings(&self) -> Done<ClusterSettings> {
         let file = self.client_settings()?;
         let bootstrap = self.bootstrap_server.as_ref().or_else(|| file.get(BROKERS));
